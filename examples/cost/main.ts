@@ -2,6 +2,7 @@
  * `npm run start:cost`: the prompt tokens that a model server processes for each of five tasks, with and without the shared prefix.
  * Arguments go to `skein run`: `npm run start:cost -- --no-sandbox`.
  */
+import { sandboxFlags } from '../sandbox.ts';
 import { CHARS_PER_TOKEN, createEstimator } from './estimate.ts';
 import { hasLlamaServer, type LlamaServer, withLlamaServer } from './llama-server.ts';
 import { writePicture } from './picture.ts';
@@ -19,7 +20,7 @@ Running the tasks, and recording the agent's requests...`);
 
 let draws = 0;
 const tasks = scriptedTasks((limit) => (++draws * FILE_STRIDE) % limit, TASKS).map(withQuickCheck);
-const attempts = await recordRun(tasks, {}, process.argv.slice(2));
+const attempts = await recordRun(tasks, {}, [...sandboxFlags(), ...process.argv.slice(2)]);
 
 console.log(
   isMeasured

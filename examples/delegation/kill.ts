@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
+import { sandboxFlags } from '../sandbox.ts';
 import { makeDemonstration } from './repository.ts';
 
 const bin = fileURLToPath(import.meta.resolve('skein/bin'));
@@ -20,7 +21,7 @@ say(
   `starting a run with scripted agents in ${top}\nfour tasks can pass; one breaks tests (headers) and one skips a test (streams)`,
 );
 say('Notice that the resumed run commits only what the killed one had not.\n');
-const run = spawn(process.execPath, skein('run', 'tasks.md', ...agents, '--max-attempts', '2'), {
+const run = spawn(process.execPath, skein('run', 'tasks.md', ...agents, '--max-attempts', '2', ...sandboxFlags()), {
   cwd: top,
   stdio: ['ignore', 'ignore', 'pipe'],
 });

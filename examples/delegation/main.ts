@@ -1,10 +1,11 @@
 /**
  * `npm start`: runs three tasks on the source of light-my-request, then reviews and approves the change that is held. The agents are
- * scripted. The commands, the repository, the bugs and the tests are real. Arguments go to `skein run`: `npm start -- --no-sandbox`.
+ * scripted. The commands, the repository, the bugs and the tests are real. Arguments go to `skein run`: `npm start -- --max-agents 1`.
  */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { main, processSurface, type Terminal } from 'skein/cli';
+import { sandboxFlags } from '../sandbox.ts';
 import { makeDemonstration } from './repository.ts';
 
 /** The fields of `schema/run-summary.v1.json` that the demo checks. */
@@ -60,7 +61,7 @@ models, and the first fix for each bug is flawed on purpose. Notice that the che
 what is committed, whatever an agent claims. Repository: ${top}`);
 
 const fixes = { timeout: 'reproduced, sent-back, landed, confirmed', query: 'reproduced, refused, landed, confirmed' };
-await skein('run', 'tasks.md', '--agent', 'alpha', '--agent', 'beta', '--reproduce', 'tester', ...process.argv.slice(2));
+await skein('run', 'tasks.md', '--agent', 'alpha', '--agent', 'beta', '--reproduce', 'tester', ...sandboxFlags(), ...process.argv.slice(2));
 assert.deepEqual(outcomes(await recordedTasks()), { ...fixes, ci: 'nothing, held' });
 assert.equal(await skein('review', '1', 'ci'), 0);
 assert.equal(await skein('approve', '1', 'ci'), 0);

@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type CommitCheck, type TicketStatus, watchFleet } from 'skein/fleet';
 import { git, LocalForge } from './local-forge.ts';
+import { hasFullSandbox } from '../sandbox.ts';
 
 const top = realpathSync(mkdtempSync(join(tmpdir(), 'skein-watch-')));
 const bare = join(top, 'shop.git');
@@ -17,6 +18,7 @@ const node = quoted(process.execPath);
 const settings = {
   checks: [{ name: 'syntax', kind: 'build', command: `for file in *.js; do ${node} --check "$file" || exit 1; done` }],
   agents: { scripted: { command: `${node} ${quoted(join(import.meta.dirname, 'agent.ts'))} {prompt}`, price: 0.1 } },
+  sandbox: { enabled: hasFullSandbox() },
 };
 git(top, 'init', '--bare', '-b', 'main', bare);
 git(top, 'init', '-b', 'main', clone);

@@ -139,7 +139,7 @@ export const SECTIONS: readonly Section[] = [
       ['XDG_RUNTIME_DIR', 'Control sockets are created in its subdirectory `skein`', '`$TMPDIR/skein-UID`'],
       [
         'SKEIN_SANDBOX_BACKEND',
-        '`unshare`, `bwrap` or (for tests) `sandbox-runtime`: use only this sandbox back end on Linux. `none`: use no sandbox, on any system',
+        '`unshare`, `bwrap` or (for tests) `sandbox-runtime`: use only this sandbox back end on Linux. `none`: act as a machine without a sandbox, on any system, so that agents and checks need `--no-sandbox`',
         'the first that works',
       ],
       ['SKEIN_REVIEWER_TESTS', '`false` has a reviewer agent only read the change, and write no tests', '`true`'],

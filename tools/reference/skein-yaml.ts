@@ -89,7 +89,6 @@ limits:
 
 policies:
   fail-on: open
-  sandbox: full
 `;
 
 const HEAD = ['Key', 'Type', 'Description', 'Default'];

@@ -5,6 +5,7 @@ import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { hasFullSandbox } from '../../sandbox.ts';
 
 export interface ModelRequest {
   readonly kind: 'diagnosis' | 'coding';
@@ -45,6 +46,7 @@ export function createShop(directory: string, modelUrl: string): string {
   const settings = JSON.stringify({
     checks: [{ name: 'test', command: `node --test` }],
     agents: { scripted: { command: `node agent.js ${modelUrl} {prompt}`, price: 1 } },
+    sandbox: { enabled: hasFullSandbox() },
   });
   git(directory, 'init', '-b', 'main', draft);
   for (const [name, content] of Object.entries({ ...FILES, 'skein.yaml': settings })) writeFileSync(join(draft, name), content);

@@ -14,7 +14,6 @@ import {
   type ActivitiesOptions,
   type ActivityFunction,
   connectSupervisor,
-  detectSandbox,
   type Exec,
   fileBlobs,
   HaltRegister,
@@ -45,6 +44,7 @@ export interface ProgramsOptions {
   readonly place: string;
   readonly programs: Programs;
   readonly limits: ProgramLimits;
+  readonly sandbox: work.RunSpec['sandbox'];
   /**
    * The shell command that notifies a person of a question that was delegated to them. If null, the question only appears in the
    * console and in `skein status mesh`.
@@ -170,14 +170,13 @@ export class MeshPrograms {
 
   /** Runs the program for the job's capability, within the spending limits. */
   readonly #runJob: ActivityFunction<JobPayload, JobEnd> = async ({ job, agent, capability, text }, io) => {
-    const { place, programs } = this.#options;
+    const { place, programs, sandbox } = this.#options;
     const program = programs[capability];
     const refused = (answer: string): JobEnd => ({ result: { ok: false, answer, cost: null }, isOthers: true });
     if (program === undefined) return refused(`this mesh was started without a program for ${capability}`);
     const workspace = this.directoryOf(job);
     await mkdir(workspace, { recursive: true });
     const exec: Exec = (argv, execOptions) => io.exec(argv, { ...execOptions, cwd: place, label: `agent ${agent}, job ${job}` });
-    const sandbox = (await detectSandbox()).mode;
     // A job is run with the same activity as an attempt of `skein run`, so it is described as a task. The title equals the text,
     // so that the prompt does not contain it twice.
     const task = { ...work.WITHOUT_GOAL, ...UNUSED_TASK_FIELDS, id: `job-${job}`, title: text.trim(), text };

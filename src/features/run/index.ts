@@ -215,3 +215,5 @@ export {
   type TaskChange,
 } from './history/task-change.ts';
 export { costLimit, reachedCostLimits, runCostLimit, shownCostLimit } from './plan/cost-limits.ts';
+export type { LandSite } from './delivery/land-site.ts';
+export type { withAcceptedMessages } from './plan/commit-style.ts';

@@ -370,10 +370,13 @@ export interface RunRequest {
   readonly questions?: boolean;
   /** False stops the run at a provider's usage limit, instead of pausing the agent until the reset. Default: true. */
   readonly waitForUsageLimit?: boolean;
-  /** False runs agents and checks without a sandbox, like `--no-sandbox`. */
-  readonly sandbox: boolean;
-  /** True fails unless a full sandbox is available. Default: false. */
-  readonly sandboxRequired?: boolean;
+  /**
+   * False runs agents and checks without a sandbox, like `--no-sandbox`. Otherwise the run starts only in the full sandbox.
+   * Default: `sandbox.enabled` in `skein.yaml`, or else true.
+   */
+  readonly sandbox?: boolean;
+  /** @internal True if `skein.yaml` has been applied, so that a limit that is null is meant to be. */
+  readonly hasFileSettings?: boolean;
   /** Goals such as `types` or `codemod rules/x.yaml`. Without goals and tasks, the default goals of `packs` run. */
   readonly goals: readonly string[];
   /** True allows mutation testing, which runs the tests on deliberately altered code, even without a full sandbox. */
@@ -445,8 +448,10 @@ export interface Prepared {
   readonly jobs?: readonly PlannedJob[];
   /** Agent programs on PATH that were not selected. */
   readonly agentsFound: readonly { readonly name: string; readonly command: string }[];
-  /** Warnings, such as uncommitted changes, checks without tests or a reduced sandbox. */
+  /** Warnings, such as uncommitted changes or checks without tests. */
   readonly notes: readonly string[];
+  /** Why `Runs.start` would refuse this run: the machine lacks the full sandbox. It also appears in `notes`. */
+  readonly refusal?: Problem;
   /** Detected checks that cannot run, each with its cause and remedy. They also appear in `notes`. */
   readonly unavailable: readonly { readonly check: string; readonly cause: string; readonly todo: string }[];
 }
@@ -619,6 +624,8 @@ export interface ResolveOptions {
 export interface LandOptions extends ResolveOptions {
   /** False skips the repository's commit hooks, like `git commit --no-verify`. Default: true. */
   readonly hooks?: boolean;
+  /** Replaces the message of each commit, above Skein's trailers. It may have the placeholders of `commit-message`, such as `{title}`. */
+  readonly message?: string;
   /** True only reports what would land: no check runs and the branch does not move. */
   readonly dryRun?: boolean;
   /** The `plan` that a dry run reported. Landing fails if the branch or the run's commits have changed since. */
@@ -765,6 +772,8 @@ export interface ResumeOptions {
 }
 
 export interface StartOptions {
+  /** False skips the trial of the repository's `commit-msg` hook, like `--no-verify`. Default: true. */
+  readonly hooks?: boolean;
   /** The person whom the ledger names as having started the run. */
   readonly by?: string | undefined;
   /** An idempotency key of up to 100 printable ASCII characters. The start is refused if a stored run has it. */

@@ -199,6 +199,7 @@ async function startRun(
   const prepared = orFail(
     await call.runs.prepare({ ...(await call.runRequest()), ...start, tasks, costMax, costDayFrom: 'skein.yaml', rerun: true }),
   );
+  if (prepared.refusal !== undefined) orFail({ ok: false, problem: prepared.refusal });
 
   await call.save(state, notes);
   call.signal.throwIfAborted();

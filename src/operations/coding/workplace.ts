@@ -37,7 +37,9 @@ export class Workplace {
   readonly #runtimes = new WeakMap<AgentRuntime, { readonly closed: AbortController; readonly steps: Set<Promise<unknown>> }>();
 
   static async open(name: string, options: CodingAgentOptions): Promise<Workplace> {
-    const workplace = new Workplace(name, options, orFail(await openRuns(options.repository)));
+    const { sandbox } = options.settings?.current.run.request ?? options.request ?? {};
+    const runs = orFail(await openRuns(options.repository, sandbox === undefined ? {} : { sandbox }));
+    const workplace = new Workplace(name, options, runs);
     await removeAbandonedAttachments(workplace.places);
     return workplace;
   }

@@ -92,6 +92,7 @@ const runRequest: OptionRule = (value, name) => {
     readonly base?: unknown;
     readonly images?: unknown;
     readonly rerun?: unknown;
+    readonly sandbox?: unknown;
     readonly forge?: unknown;
     readonly failOn?: unknown;
   };
@@ -102,6 +103,7 @@ const runRequest: OptionRule = (value, name) => {
     is.optional(is.listOf(is.path))(given.images, `${name}.images`) ??
     base(given.base, `${name}.base`) ??
     is.optional(is.boolean)(given.rerun, `${name}.rerun`) ??
+    is.optional(is.boolean)(given.sandbox, `${name}.sandbox`) ??
     failOn(given.failOn, `${name}.failOn`) ??
     resolveOptions({ forge: given.forge }, name)
   );
@@ -131,6 +133,9 @@ const deliveryOptions: OptionRule = (value, name) => {
   const { resolve, costDayMax, onResolve, forge } = (value ?? {}) as Readonly<Record<string, unknown>>;
   return options(value, name) ?? resolveOptions({ resolve, costDayMax, onResolve, forge }, name);
 };
+
+const landOptions: OptionRule = (value, name) =>
+  deliveryOptions(value, name) ?? is.optional(text)((value as { message?: unknown } | undefined)?.message, `${name}.message`);
 
 const draftOptions = is.shape({
   from: is.required(is.path),
@@ -236,7 +241,7 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
     ),
   },
   open: { run, task: text },
-  land: { run, tasks: is.listOf(text), options: deliveryOptions },
+  land: { run, tasks: is.listOf(text), options: landOptions },
   publish: { run, text: is.nullable(is.object), options: deliveryOptions },
   publishTasks: { run, tasks: is.listOf(text), options: deliveryOptions },
   drop: { run, options: is.object },

@@ -8,7 +8,7 @@ import { resolveChange } from '../../features/run/change-check/resolve-change.ts
 import type { CheckJob, CheckOptions, CheckReport } from '../../features/run/change-check/types.ts';
 import { readUserReproduction } from '../../features/run/change-check/user-reproduction.ts';
 import { buildRunRequest, type Overrides, resolveSettings, type SkeinFile } from '../../features/run/config/index.ts';
-import { parseSkeinText } from '../../features/run/config/read.ts';
+import { parseSkeinText, skeinFile } from '../../features/run/config/read.ts';
 import { catchProblem } from '../../features/run/delivery/reply-to-task.ts';
 import type { RunRequest } from '../../features/run/types.ts';
 import {
@@ -25,6 +25,7 @@ import type { Outcome } from '../../platform/types.ts';
 import type { Site } from './run-records.ts';
 
 const CONFIG_FILE = 'skein.yaml';
+const BOTH_FILES = `for a check, sandbox.enabled counts only if ${CONFIG_FILE} has it both in the base commit and in your working tree`;
 
 export async function check(site: Site, options: CheckOptions): Promise<Outcome<CheckReport>> {
   const located = await locateRepository(site.io, site.repository);
@@ -65,11 +66,17 @@ async function checkIn(site: Site, top: string, options: CheckOptions): Promise<
   const isSame = onDisk?.replaceAll('\r', '') === text?.replaceAll('\r', '');
   const notes = isSame ? [] : [`the ${CONFIG_FILE} in your working tree was not used: settings come from the base commit`];
 
-  const request = toRunRequest(top, options, file);
+  // The caller chooses the base, which may be an agent's commit. So the sandbox is off only if the user's own file agrees.
+  const own = await skeinFile(top);
+  const isEnabled = file.sandbox?.enabled !== false || !own.ok || own.value.sandbox?.enabled !== false;
+  const request = { ...toRunRequest(top, options, file), sandbox: options.sandbox ?? site.sandbox ?? isEnabled };
   const prepare: CheckJob['prepare'] = async () => {
     const { prepare: prepareRun } = await import('../../features/run/plan/prepare.ts');
     const { tree: headTree } = await readCommit(io, head, { cwd: top, asUser: true });
-    return unwrap(await prepareRun(io, { top, head, headTree, branch: null, notes }, request));
+    const prepared = unwrap(await prepareRun(io, { top, head, headTree, branch: null, notes }, request));
+    const { refusal } = prepared;
+    if (refusal !== undefined) throw new ProblemError({ ...refusal, details: [...refusal.details, BOTH_FILES] });
+    return prepared;
   };
   const reserveBudget: CheckJob['reserveBudget'] = async (name, spec) => {
     const { withinDailyBudget } = await import('./daily-share.ts');
@@ -101,7 +108,7 @@ function toRunRequest(top: string, options: CheckOptions, { reproduce: _reproduc
     words: [],
     text: (name) => texts[name] ?? null,
     all: (name) => lists[name] ?? [],
-    on: (name) => name === 'no-sandbox' && options.sandbox === false,
+    on: () => false,
   };
   const { SKEIN_AGENT: _agent, ...withoutAgent } = process.env;
   const env = reviewer === undefined ? { SKEIN_PASS_ENV: process.env.SKEIN_PASS_ENV } : withoutAgent;

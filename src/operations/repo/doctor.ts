@@ -15,7 +15,7 @@ import { cacheHome, cloneHome, mayCreate, repositoryPlaces } from '../../runtime
 import { gitVersion } from '../../shared/workspace/repository/open.ts';
 import { readStoreStatus } from '../../runtime/embedded/store/reading.ts';
 import { detectSandbox } from '../../runtime/embedded/supervisor/sandbox.ts';
-import { namespaceRemedy } from '../../runtime/embedded/supervisor/remedy.ts';
+import { sandboxRemedy } from '../../runtime/embedded/supervisor/remedy.ts';
 import { agentSandboxProblem } from '../../features/run/workspace/agent-sandbox.ts';
 import { Halts } from '../../platform/halt/halts.ts';
 import { unavailableNote } from '../../features/run/plan/prepare.ts';
@@ -70,20 +70,7 @@ export async function examineMachine(cwd: string): Promise<readonly Finding[]> {
 async function checkSandbox(): Promise<Finding> {
   const { mode, why } = await detectSandbox();
   if (mode === 'full') return passed('sandbox', `full${why === '' ? '' : `; ${why}`}`);
-  const consequence =
-    mode === 'none'
-      ? 'agents and checks run with your permissions; changes outside their clones are detected, not prevented'
-      : 'checks have no network access; changes outside the clones are detected, not prevented';
-  const next = why.startsWith('SKEIN_SANDBOX_BACKEND')
-    ? 'unset SKEIN_SANDBOX_BACKEND'
-    : process.platform === 'linux'
-      ? namespaceRemedy()
-      : process.platform === 'darwin'
-        ? why.includes('not installed')
-          ? 'install Skein again, without --omit=optional'
-          : 'run Skein outside any other sandbox: macOS does not nest them'
-        : 'use Linux or macOS if you need the full sandbox';
-  return warning('sandbox', `${mode}: ${consequence} (${why})`, next);
+  return warning('sandbox', `${mode}: agents and checks start only with --no-sandbox (${why})`, sandboxRemedy(why));
 }
 
 /** Reports the free space for agents' clones, and warns if they are in a hidden directory that the user did not choose. */
@@ -189,11 +176,12 @@ function checkOptionalPackages(cwd: string): Finding {
  */
 export function examinePlan(prepared: Outcome<Prepared>): readonly Finding[] {
   if (!prepared.ok) return [missing('run', prepared.problem)];
-  const { spec, unavailable, notes } = prepared.value;
+  const { spec, unavailable, notes, refusal } = prepared.value;
   const { agentsMax, checksMax } = spec.limits;
   // These notes are reported as separate findings.
   const reportedSeparately = new Set([...unavailable.map(unavailableNote), NO_CHECKS]);
   return [
+    ...(refusal === undefined ? [] : [missing('run', { ...refusal, details: [] })]),
     ...unavailable.map(({ check, cause, todo }) => warning(check, cause, todo)),
     ...(notes.includes(NO_CHECKS) ? [warning('checks', ...(NO_CHECKS.split('; ') as [string, string]))] : []),
     ...(spec.checks.length === 0 ? [] : [passed('checks', spec.checks.map(({ name }) => name).join(', '))]),

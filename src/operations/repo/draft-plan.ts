@@ -1,15 +1,15 @@
-/** Drafts a task file from a specification, after the checks that precede a run: halts, disk space and the daily budget. */
+/** Drafts a task file from a specification, after the checks that precede a run: halts, the sandbox, disk space and the daily budget. */
 import { randomBytes } from 'node:crypto';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
-import { diskSpaceProblem } from '../../features/run/plan/disk-space.ts';
 import { draftTaskFile } from '../../features/run/tasks/drafting/draft-task-file.ts';
 import { checkOutput, readSpec } from '../../features/run/tasks/drafting/files.ts';
 import type { DraftOptions, PlanDraft } from '../../features/run/tasks/drafting/types.ts';
 import { haltScopes } from '../../features/run/halt-scopes.ts';
 import type { Prepared, RunRequest } from '../../features/run/types.ts';
 import type { Site } from './run-records.ts';
-import { prepareRun } from './run-start.ts';
+import { withFileSettings } from './file-settings.ts';
+import { prepareRun, startProblem } from './run-start.ts';
 import { withinDailyBudget } from './daily-share.ts';
 
 const DRAFT_TIME_MS = 10 * 60_000;
@@ -43,8 +43,10 @@ export async function draftPlan(site: Site, request: RunRequest, options: DraftO
 }
 
 /** Plans the work like a run with this single task, which resolves the agent and its limits. No run is started. */
-export function prepareDraft(site: Site, request: RunRequest, task: string): Promise<Outcome<Prepared>> {
-  const { reviewer: _reviewer, senior: _senior, directory: _directory, ...given } = request;
+export async function prepareDraft(site: Site, request: RunRequest, task: string): Promise<Outcome<Prepared>> {
+  const complete = await withFileSettings(site, request);
+  if (!complete.ok) return complete;
+  const { reviewer: _reviewer, senior: _senior, directory: _directory, ...given } = complete.value;
   // A draft is not a change, so the settings for evidence do not apply.
   const rest: RunRequest = {
     ...given,
@@ -54,16 +56,16 @@ export function prepareDraft(site: Site, request: RunRequest, task: string): Pro
     require: 'none',
     evidence: 'quick',
   };
-  const wallTimeMs = request.wallTimeMs ?? DRAFT_TIME_MS;
+  const wallTimeMs = given.wallTimeMs ?? DRAFT_TIME_MS;
   return prepareRun(site, { ...rest, wallTimeMs, tasksFile: null, messages: [task], goals: [], machines: [] });
 }
 
-/** Checks halts and disk space, names the work, and reserves its share of the daily budget. */
+/** Checks that the work may start, names it, and reserves its share of the daily budget. */
 export async function admitDraft(
   site: Site,
   planned: Prepared['spec'],
 ): Promise<Outcome<{ readonly run: string; readonly prepared: Prepared['spec'] }>> {
-  const problem = (await site.halts.refusal(haltScopes(planned, planned.agents))) ?? (await diskSpaceProblem(site.repository));
+  const problem = await startProblem(site, planned, haltScopes(planned, planned.agents));
   if (problem !== null) return { ok: false, problem };
   const run = `draft-${randomBytes(4).toString('hex')}`;
   const limits = await withinDailyBudget(site, run, planned, 0, {});

@@ -2,7 +2,6 @@
 import { configuredJobs } from '../../features/run/config/services.ts';
 import { type Repair, readRepair, REPAIR_FILE, repairFiles, repairText } from '../../features/run/config/job-repair.ts';
 import { type JobTrial, type TrialOptions, tryJobs } from '../../features/run/plan/job-trial.ts';
-import { diskSpaceProblem } from '../../features/run/plan/disk-space.ts';
 import { type Assignment, type Drafted, draftWithAgent } from '../../features/run/tasks/drafting/draft-with-agent.ts';
 import type { DraftOptions } from '../../features/run/tasks/drafting/types.ts';
 import type { PlannedJob } from '../../features/run/index.ts';
@@ -11,7 +10,7 @@ import { NO_TIME_LIMIT_MS } from '../../core/kernel/duration.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { admitDraft, prepareDraft } from './draft-plan.ts';
 import { siteOf } from './open.ts';
-import { prepareRun } from './run-start.ts';
+import { prepareRun, startProblem } from './run-start.ts';
 import type { Runs } from './types.ts';
 
 export interface TriedJobs {
@@ -37,7 +36,7 @@ export async function tryRequestedJobs(runs: Runs, request: RunRequest, options:
 
   const { spec } = prepared.value;
   if (!spec.checks.some(({ step }) => step !== undefined)) return { ok: true, value: { prepared: prepared.value, trials: [] } };
-  const problem = (await site.halts.refusal(spec.scopes ?? [])) ?? (await diskSpaceProblem(site.repository));
+  const problem = await startProblem(site, spec);
   if (problem !== null) return { ok: false, problem };
   const trials = await tryJobs(spec, options);
   return trials.ok ? { ok: true, value: { prepared: prepared.value, trials: trials.value } } : trials;

@@ -21,6 +21,7 @@ import type {
   TaskPullRequest,
 } from '../../features/run/types.ts';
 import type { Resolver } from '../../features/run/delivery/conflicts/request-resolution.ts';
+import type { LandSite } from '../../features/run/delivery/land-site.ts';
 import { type Site, storedRun } from './run-records.ts';
 
 // A ledger write is retried, because a host that is starting or closing owns the run's store but does not accept commands.
@@ -47,9 +48,12 @@ export async function land(
   const stored = await storedRun(site, run);
   if (!stored.ok) return stored;
   const { landRun } = await import('../../features/run/delivery/land-run.ts');
+  const { specForLanding } = await import('./stored-sandbox.ts');
+  const { run: record } = stored.value.view;
+  const view = { ...stored.value.view, run: { ...record, spec: await specForLanding(site, record.spec) } };
   const { by = '', dryRun = false } = options;
   const resolve = resolverFor(site, run, options);
-  if (by === '' || dryRun) return landRun({ ...site, parseChecks }, stored.value.view, tasks, options, resolve);
+  if (by === '' || dryRun) return landRun({ ...landSite(site), parseChecks }, view, tasks, options, resolve);
   if (stored.value.reading.owner === null && stored.value.view.run.endedAt === null) {
     return refuse({
       kind: 'refused',
@@ -57,7 +61,7 @@ export async function land(
       next: `skein resume ${run}`,
     });
   }
-  const landed = await landRun({ ...site, parseChecks }, stored.value.view, tasks, options, resolve);
+  const landed = await landRun({ ...landSite(site), parseChecks }, view, tasks, options, resolve);
   if (!landed.ok || landed.value.how === 'already there') return landed;
   const { branch, from, to, notes = [] } = landed.value;
   const failure = await recordInLedger(site, by, (person) => ({
@@ -66,6 +70,10 @@ export async function land(
   })).catch(errorMessage);
   if (failure === null) return landed;
   return { ok: true, value: { ...landed.value, notes: [...notes, `the ledger may not have this landing: ${failure}`] } };
+}
+
+function landSite(site: Site): Site & LandSite {
+  return { ...site, sandboxProblem: async (spec) => (await import('./stored-sandbox.ts')).storedSandboxProblem(site, spec) };
 }
 
 async function parseChecks(text: string): Promise<Pick<RunRequest, 'checks' | 'jobs'>> {
@@ -186,11 +194,11 @@ export async function publishTasks(
 async function withRecordedActions<T>(
   site: Site,
   run: string,
-  send: (site: Site & { readonly onSent: (action: work.OutwardAction) => void }) => Promise<Outcome<T>>,
+  send: (site: Site & LandSite) => Promise<Outcome<T>>,
   annotate: (value: T, notes: readonly string[]) => T,
 ): Promise<Outcome<T>> {
   const actions: work.OutwardAction[] = [];
-  const outcome = await send({ ...site, onSent: (action) => actions.push(action) }).catch(async (error: unknown) => {
+  const outcome = await send({ ...landSite(site), onSent: (action) => actions.push(action) }).catch(async (error: unknown) => {
     await recordSent(site, run, actions);
     throw error;
   });

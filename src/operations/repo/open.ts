@@ -26,6 +26,9 @@ import { orderHalt } from './run-halts.ts';
  * With `home`, opens that state directory instead. If it is not the `.skein` of a repository, it has halts, ledgers and dead letters, but
  * no runs.
  *
+ * The limits and the sandbox setting of the repository's `skein.yaml` apply wherever a request sets none. `sandbox: false` is like
+ * `--no-sandbox` on every command.
+ *
  * Expected failures, such as a directory outside any repository, resolve to `{ ok: false, problem }`. A rejected promise is a bug.
  *
  * @example
@@ -33,7 +36,10 @@ import { orderHalt } from './run-halts.ts';
  * if (!opened.ok) throw new Error(opened.problem.what);
  * for (const { run, landed, tasks } of await opened.value.list()) console.log(`run ${run}: ${landed} of ${tasks} done`);
  */
-export function openRuns(cwd: string, options: { readonly home?: string } = {}): Promise<Outcome<Runs>> {
+export function openRuns(
+  cwd: string,
+  options: { readonly home?: string; readonly sandbox?: boolean } = {},
+): Promise<Outcome<Runs>> {
   return open('openRuns', cwd, options);
 }
 
@@ -41,15 +47,15 @@ export function openRuns(cwd: string, options: { readonly home?: string } = {}):
 export const openFleet: OpenFleet = (cwd, options = {}) => open('openFleet', cwd, options);
 
 /** Implements both public names. `caller` is the name to use in error messages. */
-async function open(caller: string, cwd: string, options: { readonly home?: string }): Promise<Outcome<Runs>> {
+async function open(caller: string, cwd: string, options: NonNullable<Parameters<OpenFleet>[1]>): Promise<Outcome<Runs>> {
   checkArgument(caller, 'cwd', cwd, is.path);
-  checkOptions(caller, options, { home: is.path });
-  const { home } = options;
-  if (home === undefined) return openRepository(cwd);
+  checkOptions(caller, options, { home: is.path, sandbox: is.boolean });
+  const { home, sandbox } = options;
+  if (home === undefined) return openRepository(cwd, sandbox);
   const path = resolve(cwd, home);
   const parent = dirname(path);
   if (basename(path) === '.skein' && existsSync(join(parent, '.git'))) {
-    const opened = await openRepository(parent);
+    const opened = await openRepository(parent, sandbox);
     // If the repository cannot be opened, go on to open the state directory alone: a halt must work even where git is missing or
     // refuses the repository.
     if (opened.ok || !existsSync(path) || isRestoring(parent)) return opened;
@@ -65,7 +71,7 @@ async function open(caller: string, cwd: string, options: { readonly home?: stri
   };
 }
 
-async function openRepository(cwd: string): Promise<Outcome<Runs>> {
+async function openRepository(cwd: string, sandbox: boolean | undefined): Promise<Outcome<Runs>> {
   const io: GitIo = { exec: direct };
   const { locateRepository } = await import('../../shared/workspace/repository/open.ts');
   const found = await locateRepository(io, cwd);
@@ -76,7 +82,7 @@ async function openRepository(cwd: string): Promise<Outcome<Runs>> {
     if (!restored.ok) return restored;
   }
   const places = repositoryPlaces(top);
-  return { ok: true, value: createRuns({ io, repository: top, hasGit: true, places, halts: new Halts(places) }) };
+  return { ok: true, value: createRuns({ io, repository: top, hasGit: true, places, halts: new Halts(places), sandbox }) };
 }
 
 /** The `Site` (repository, paths and halts) behind each `Runs` object. */

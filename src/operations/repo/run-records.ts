@@ -31,6 +31,8 @@ export interface Site {
   readonly halts: Halts;
   /** The memory that agents use instead of the repository's. */
   readonly memory?: AgentMemory;
+  /** The option `sandbox` of `openRuns`. */
+  readonly sandbox?: boolean | undefined;
 }
 
 export interface StoredRun {

@@ -24,7 +24,8 @@ import { diskSpaceProblem } from '../../features/run/plan/disk-space.ts';
 import { storeImages } from '../../features/run/tasks/attached-images.ts';
 import { planId } from '../../features/run/plan/plan-id.ts';
 import { resolvePersonName } from '../../features/run/delivery/signed-commands.ts';
-import type { Outcome, RaisedLimit } from '../../platform/types.ts';
+import { sandboxProblem } from '../../platform/required-sandbox.ts';
+import type { Outcome, Problem, RaisedLimit } from '../../platform/types.ts';
 import type {
   LiveRun,
   Merged,
@@ -42,7 +43,9 @@ import type {
 } from '../../features/run/types.ts';
 import { type Site, runAccess, storedRun, allRunAgents, alreadyRunningProblem } from './run-records.ts';
 import { dropRun, pruneRuns } from './retention.ts';
+import { withFileBudget, withFileSettings } from './file-settings.ts';
 import { startOnce } from './start-once.ts';
+import { storedSandboxProblem } from './stored-sandbox.ts';
 import { withinDailyBudget, withRecordedSpending } from './daily-share.ts';
 
 // Starting a run removes the runs that exceed both of these bounds, unless they have unmerged or unreviewed work.
@@ -52,12 +55,23 @@ const DAYS_KEPT = 7;
 export async function prepareRun(site: Site, request: RunRequest): Promise<Outcome<Prepared>> {
   const opened = await openRepository(site.io, site.repository, request.base);
   if (!opened.ok) return refuse({ kind: 'missing', what: opened.message, next: opened.todo });
+  const complete = await withFileSettings(site, request);
+  if (!complete.ok) return complete;
   const { prepare } = await import('../../features/run/plan/prepare.ts');
-  return prepare(site.io, opened, request, (agents) => withReputations(site, agents));
+  return prepare(site.io, opened, complete.value, (agents) => withReputations(site, agents));
+}
+
+/** Returns why prepared work cannot start: a halt of one of `scopes`, a missing sandbox or a full disk. Otherwise returns null. */
+export async function startProblem(
+  site: Site,
+  spec: Prepared['spec'],
+  scopes: readonly string[] = spec.scopes ?? [],
+): Promise<Problem | null> {
+  return (await site.halts.refusal(scopes)) ?? (await sandboxProblem(spec.sandbox)) ?? (await diskSpaceProblem(site.repository));
 }
 
 /**
- * Starts a prepared run: checks halts and disk space, removes old runs, allocates a number and a branch, and opens the host. If
+ * Starts a prepared run: checks `startProblem`, removes old runs, allocates a number and a branch, and opens the host. If
  * the start fails after the number was allocated, the run is removed again.
  */
 export function startRun(site: Site, prepared: Prepared, options: StartOptions = {}): Promise<Outcome<LiveRun>> {
@@ -68,9 +82,9 @@ export function startRun(site: Site, prepared: Prepared, options: StartOptions =
 async function allocateAndOpen(
   site: Site,
   prepared: Prepared,
-  { record = false, listen = null, caller, by = '', id }: StartOptions,
+  { record = false, listen = null, caller, by = '', id, hooks = true }: StartOptions,
 ): Promise<Outcome<LiveRun>> {
-  const problem = (await site.halts.refusal(prepared.spec.scopes ?? [])) ?? (await diskSpaceProblem(site.repository));
+  const problem = await startProblem(site, prepared.spec);
   if (problem !== null) return { ok: false, problem };
   const remoteMachines = await openMachines(prepared.machines ?? [], prepared.spec.sandbox);
   if (!remoteMachines.ok) return remoteMachines;
@@ -101,15 +115,24 @@ async function allocateAndOpen(
     limits: withRemoteSlots(limits.value, remoteMachines.value),
     run,
     branch,
+    ...(prepared.spec.sandbox === 'none' && { sandboxWaived: true as const }),
     ...(sessionFlags.length === 0 ? {} : { sessionFlags }),
     ...(policy === null ? {} : { policy }),
     ...(by === '' ? {} : { startedBy: await resolvePersonName(site.repository, by) }),
     ...(id === undefined ? {} : { request: { id, plan: planId(prepared) } }),
   };
+  // A coding agent delivers by pushing, which runs no commit hook.
+  const { withAcceptedMessages } = await import('../../features/run/plan/commit-style.ts');
+  const accepted = hooks && caller === undefined ? await withAcceptedMessages(site, spec) : { ok: true as const, value: spec };
+  if (!accepted.ok) {
+    await remoteMachines.value?.close();
+    await dropRun(site, run, { force: false, isUnused: true });
+    return accepted;
+  }
   const live = await openRun(site, {
     repository: site.repository,
     run,
-    beginning: { kind: 'start', spec },
+    beginning: { kind: 'start', spec: accepted.value },
     passEnv: spec.passEnv,
     access: spec.access,
     agents: allRunAgents(spec),
@@ -152,7 +175,9 @@ export async function resumeRun(
   const { view, reading } = stored.value;
   if (reading.owner !== null) return alreadyRunningProblem(run, reading.owner);
   const problem =
-    (await site.halts.refusal([`run/${run}`, ...(view.run.spec.scopes ?? [])])) ?? (await diskSpaceProblem(site.repository));
+    (await site.halts.refusal([`run/${run}`, ...(view.run.spec.scopes ?? [])])) ??
+    (await storedSandboxProblem(site, view.run.spec)) ??
+    (await diskSpaceProblem(site.repository));
   if (problem !== null) return { ok: false, problem };
   const identity = view.run.spec.commitAsUser === true ? await checkUserIdentity(site.io, site.repository) : null;
   if (identity?.ok === false) return identity;
@@ -163,7 +188,9 @@ export async function resumeRun(
   if (refused !== null) return { ok: false, problem: refused };
   // A refusal stores neither a message nor new limits, so the command that brought them must be repeated.
   const again = message === undefined && !isRaised ? `skein resume ${run}` : undefined;
-  const budgetedLimits = await withinDailyBudget(site, run, { ...view.run.spec, limits }, spentBy(view), changed, again);
+  const daily = await withFileBudget(site, changed);
+  if (!daily.ok) return daily;
+  const budgetedLimits = await withinDailyBudget(site, run, { ...view.run.spec, limits }, spentBy(view), daily.value, again);
   if (!budgetedLimits.ok) return budgetedLimits;
   // A standing is an agent's reputation from the other runs of this repository.
   const standings = await loadStandings(site, view.run.spec.agents, view);
@@ -200,7 +227,11 @@ export async function resumeRun(
 
 export async function decideReview(site: Site, run: string, decision: ReviewDecision): Promise<Outcome<RunView>> {
   const { reviewRun } = await import('../../features/run/delivery/review-run.ts');
-  const open: ReviewSite['open'] = (view, review) => reopenRun(site, view, { kind: 'review', review });
+  const open: ReviewSite['open'] = async (view, review) => {
+    // An approved change is checked again before it lands.
+    const problem = decision.decision === 'approve' ? await storedSandboxProblem(site, view.run.spec) : null;
+    return problem === null ? reopenRun(site, view, { kind: 'review', review }) : { ok: false, problem };
+  };
   const decided = await reviewRun({ ...runAccess(site, run), open }, run, decision);
   if (!decided.ok || decision.decision !== 'approve' || decision.resolve !== true) return decided;
 

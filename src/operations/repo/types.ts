@@ -189,5 +189,5 @@ export interface Runs {
 export type Fleet = Runs;
 
 /** Finds the repository around a directory, or opens the state directory `home`. */
-export type OpenFleet = (cwd: string, options?: { readonly home?: string }) => Promise<Outcome<Runs>>;
+export type OpenFleet = (cwd: string, options?: { readonly home?: string; readonly sandbox?: boolean }) => Promise<Outcome<Runs>>;
 export type OpenRuns = OpenFleet;

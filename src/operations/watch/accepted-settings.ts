@@ -47,7 +47,7 @@ const fileRule = (dailyDefaultUsd: number): Rule<SkeinFile> =>
     candidates: team,
     require: team,
     regenerate: team,
-    sandbox: mapping<Section<'sandbox'>>({ read: fewer, files: fewer, services: fewer }),
+    sandbox: mapping<Section<'sandbox'>>({ enabled: operator, read: fewer, files: fewer, services: fewer }),
     preview: team,
     'commit-message': team,
     questions: team,
@@ -78,7 +78,7 @@ const fileRule = (dailyDefaultUsd: number): Rule<SkeinFile> =>
     }),
     // Dropping a scope would escape a halt of it.
     scopes: (proposed, accepted) => (accepted === undefined ? proposed : [...new Set([...(proposed ?? []), ...accepted])]),
-    policies: mapping<Section<'policies'>>({ 'fail-on': team, sandbox: (proposed, accepted) => accepted ?? proposed }),
+    policies: mapping<Section<'policies'>>({ 'fail-on': team }),
   });
 
 /** The settings that apply. */

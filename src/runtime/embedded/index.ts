@@ -85,7 +85,7 @@ export {
 export { connectSupervisor, privateSocketPath, type SupervisorClient } from './supervisor/client.ts';
 export { cleanUp as cleanWardenRecord } from './supervisor/record.ts';
 export { detectSandbox, sandboxed } from './supervisor/sandbox.ts';
-export { namespaceRemedy, readRestrictions } from './supervisor/remedy.ts';
+export { namespaceRemedy, readRestrictions, sandboxRemedy } from './supervisor/remedy.ts';
 export { retryChangedSetup } from './supervisor/setup-retry.ts';
 export { type CommandStream, commandStream, type TwoWayStream } from './command-stream.ts';
 export { formatPrometheus, type MetricSample, Metrics } from './metrics.ts';

@@ -46,6 +46,7 @@ export {
 } from './repository/bundle.ts';
 export { openCheckoutPool, releaseCheckout, usingCheckout, withdrawCheckout } from './repository/checkout-pool.ts';
 export { checkOutTree } from './repository/checkout.ts';
+export { findCommitHooks, type HookOutcome, withHookCheckout } from './repository/commit-hooks.ts';
 export { applyCommitRules } from './repository/commit-rules.ts';
 export { buildCommit, cachedCommit, readCommit, writeCommit, writeTemporaryCommit, trailers } from './repository/commits.ts';
 export { commitTree, mergeTrees, runtimeGit } from './repository/compose.ts';

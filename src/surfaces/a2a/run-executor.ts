@@ -255,15 +255,13 @@ export class RunExecutor implements AgentExecutor {
   async #continueRun(run: string, publisher: TaskPublisher): Promise<Call> {
     const { calls, flags } = this.#options;
     // The server may have been restarted with another daily budget, which then replaces the run's.
-    const dailyLimitFlags = flags.filter((flag) => flag.startsWith('--max-cost-day='));
+    const resumeFlags = flags.filter((flag) => flag.startsWith('--max-cost-day=') || flag === '--no-sandbox');
     await publisher.working(`resuming run ${run}`, { run });
     for (;;) {
       const { state, summary } = (await this.#runCommand(['status', run])) as { state?: string; summary?: RunSummary };
       if (state !== 'live') {
         const isOver = summary?.phase === 'finished' || (summary?.phase === 'stopped' && !INTERRUPTED.has(summary.reason));
-        return isOver
-          ? calls.start(['runs', 'show', run])
-          : calls.start(['resume', run, ...dailyLimitFlags], publisher.onRunEvent);
+        return isOver ? calls.start(['runs', 'show', run]) : calls.start(['resume', run, ...resumeFlags], publisher.onRunEvent);
       }
       await sleep(POLL_MS, undefined, { ref: false });
     }

@@ -6,7 +6,7 @@
  * problem. `conclude` prints a command's result, or the problem that it threw.
  */
 import { hint } from '../../core/kernel/edit-distance.ts';
-import { parseFlags } from '../shared/flags.ts';
+import { type Parsed, parseFlags } from '../shared/flags.ts';
 import { conclude, type ExitCode, fail, streamStyle, type Surface, wantsJson } from '../shared/surface.ts';
 import type { Problem } from '../../platform/index.ts';
 import { COMMANDS, DEPRECATED_NAMES, EVERYDAY, GROUPS, SUGGESTIONS } from './commands.ts';
@@ -34,13 +34,19 @@ export async function main(args: readonly string[], surface: Surface): Promise<E
   if (flags.value.on('help')) return help(name, surface);
   try {
     const handler = await command.load();
-    const commandResult = Promise.resolve().then(() => handler(flags.value, surface, COMMANDS));
+    const commandResult = Promise.resolve().then(() => handler(flags.value, withSandboxFlag(surface, flags.value), COMMANDS));
     return await conclude(surface, wantsJson(surface, flags.value.on('json')), commandResult);
   } catch (error) {
     const problem = newerFormatProblem(error as Error) ?? fileSystemProblem(error as NodeJS.ErrnoException);
     if (problem === null) throw error;
     return fail(surface, json, problem);
   }
+}
+
+/** With `--no-sandbox`, every repository that the command opens has the sandbox turned off. */
+function withSandboxFlag(surface: Surface, flags: Parsed): Surface {
+  if (!flags.on('no-sandbox')) return surface;
+  return { ...surface, openRuns: (cwd, options) => surface.openRuns(cwd, { ...options, sandbox: false }) };
 }
 
 function unknownCommand(name: string): Problem {

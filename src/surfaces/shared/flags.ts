@@ -293,6 +293,7 @@ export const RUN: Flags = {
     help: 'Let checks reach a local service: a TCP port or the path of a Unix socket',
   },
   'no-sandbox': { type: 'boolean', help: 'Run agents and checks without the sandbox, with your full permissions' },
+  'no-verify': { type: 'boolean', help: "Start without trying the repository's `commit-msg` hook on the run's messages" },
   ...FAIL_ON,
 };
 

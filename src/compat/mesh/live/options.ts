@@ -31,6 +31,7 @@ const MESH: OptionRules<MeshOptions> = {
       agents: is.required(is.listOf(is.object)),
     }),
   }),
+  sandbox: is.boolean,
   tell: is.nullable(is.string),
   place: is.path,
   measured: is.boolean,

@@ -26,6 +26,8 @@ import { AgentHosts, meshAddress, MESH_REALM, meshHostName, usualMs, type WorkNa
 import { Metrics } from '../../../runtime/embedded/index.ts';
 import { type OpenHost, openHost } from '../../../platform/open-host.ts';
 import { storeDirectory } from '../../../platform/mesh-store-path.ts';
+import { sandboxProblem } from '../../../platform/required-sandbox.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import { MeshPrograms } from '../programs.ts';
 import { RootCost } from '../root-cost.ts';
 import { machineLoad } from '../report.ts';
@@ -70,6 +72,9 @@ export interface MeshParts {
 /** `onAlarm` receives alerts that should page a person. */
 export async function startMesh(options: MeshOptions, onAlarm: (detail: string) => void): Promise<MeshParts> {
   const { agents = 30_000, hosts: count = 2, work = 'none', programs = {} } = options;
+  const sandbox = options.sandbox === false ? 'none' : 'full';
+  const problem = Object.keys(programs).length === 0 ? null : await sandboxProblem(sandbox);
+  if (problem !== null) throw new ProblemError(problem);
   // Lets the heap grow further between full garbage collections, in the whole process. An operation's typed arrays count towards
   // heap growth, so by default every fifth operation would pay for a full collection of about 5 ms.
   setFlagsFromString('--heap-growing-percent=300');
@@ -133,6 +138,7 @@ export async function startMesh(options: MeshOptions, onAlarm: (detail: string) 
       place: options.place ?? process.cwd(),
       programs,
       limits: options.limits ?? {},
+      sandbox,
       tell: options.tell ?? null,
       scopesOf(agent) {
         const { clusterOf, sectorOf } = places.topology; // read on each call, because the arrays are replaced when the mesh grows

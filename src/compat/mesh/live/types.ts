@@ -24,6 +24,8 @@ export interface MeshOptions {
   readonly programs?: Programs;
   /** Resource limits for those programs. Default: the default limits of a run. */
   readonly limits?: ProgramLimits;
+  /** False runs those programs without a sandbox, like `--no-sandbox`. Default: true, so a mesh with programs needs the full sandbox. */
+  readonly sandbox?: boolean;
   /** Shell command that notifies a person of a question. It gets `SKEIN_PERSON`, `SKEIN_JOB`, and the question on stdin. */
   readonly tell?: string;
   /** Working directory of programs. Default: the current directory. */

@@ -425,6 +425,8 @@ export const RunSpec = Type.Object(
     setup: Type.Union([Type.String({ maxLength: 4096 }), Type.Null()]),
     limits: Limits,
     sandbox: Type.Union([Type.Literal('full'), Type.Literal('network only'), Type.Literal('none')]),
+    /** The user turned the sandbox off. Releases up to 0.7.0 did not record that, and also fell back to a weaker one unasked. */
+    sandboxWaived: Type.Optional(Type.Literal(true)),
     /** Environment variables that are normally withheld but that every agent and check gets. */
     passEnv: Type.Array(Name, { maxItems: 64 }),
     /** The policy in force when the run starts. Absent if none was ever activated. */
@@ -452,6 +454,8 @@ export const RunSpec = Type.Object(
     directory: Type.Optional(Directory),
     /** Template for the subject and body of landed commits, with `{title}`, `{text}`, `{id}`, `{run}` and `{agent}`. */
     commitMessage: Type.Optional(Type.String({ minLength: 1, maxLength: 4096 })),
+    /** Titles are worded as Conventional Commits require: with a type, in lower case and without a full stop. */
+    conventionalCommits: Type.Optional(Type.Literal(true)),
     /** The absolute path of a directory whose files every attempt can read. */
     attachments: Type.Optional(Type.String({ minLength: 1, maxLength: 4096 })),
     /** Images that every attempt can read. */

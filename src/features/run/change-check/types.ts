@@ -35,7 +35,7 @@ export interface CheckOptions {
   readonly passEnv?: readonly string[];
   /** Paths, git-ignored files and local services that the checks may use, in addition to those of `skein.yaml`. */
   readonly access?: Partial<work.Access>;
-  /** Default: true. */
+  /** False is like `--no-sandbox`. Default: true, unless `skein.yaml` turns it off both in the base and in the working tree. */
   readonly sandbox?: boolean;
   /** Stops the checks. The result is then a problem of the kind `policy`. */
   readonly signal?: AbortSignal;

@@ -299,9 +299,13 @@ export const SkeinFile = Type.Object(
       ),
     ),
     sandbox: option(
-      'Additional access for agents and checks. The `--sandbox-*` flags add to these lists.',
+      'What agents and checks can access. The `--sandbox-*` flags add to these lists.',
       Type.Object(
         {
+          enabled: option(
+            'With `false`, agents and checks run with all your permissions, as with `--no-sandbox`. Default: true, so nothing starts without the full sandbox.',
+            Type.Boolean(),
+          ),
           read: option('Hidden paths to make readable, such as `~/.aws`.', Type.Array(Line, { maxItems: 128 })),
           files: option('Globs of git-ignored files to copy into every checkout.', Type.Array(Line, { maxItems: 128 })),
           services: option(
@@ -417,7 +421,6 @@ export const SkeinFile = Type.Object(
             'Also exit with 1 if a check still fails or a task that Skein found is left open. `--fail-on` takes precedence. Default: off.',
             Type.Literal('open'),
           ),
-          sandbox: option('Refuse to start unless the full sandbox is available. Default: off.', Type.Literal('full')),
         },
         closed,
       ),
@@ -505,6 +508,15 @@ function findProblems(value: unknown): Finding[] {
     return [{ path: [], message: `the file must be a mapping with the keys ${Object.keys(SkeinFile.properties).join(', ')}` }];
   }
 
+  if (isRecord(value.policies) && Object.hasOwn(value.policies, 'sandbox')) {
+    add(
+      ['policies', 'sandbox'],
+      'policies.sandbox was removed: delete it, because every run now needs the full sandbox unless sandbox.enabled is false',
+    );
+  }
+  if (value.sandbox !== undefined && !isRecord(value.sandbox)) {
+    add(['sandbox'], 'sandbox must be a mapping; to run without it, write sandbox: { enabled: false }');
+  }
   reportUnknownKeys(value, [], Object.keys(SkeinFile.properties));
   for (const key of ['limits', 'policies', 'regenerate', 'sandbox', 'watch'] as const) {
     reportUnknownKeys(value[key], [key], Object.keys(SkeinFile.properties[key].properties));

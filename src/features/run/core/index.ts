@@ -14,10 +14,13 @@ export {
 export { unfinishedSince } from './resume-stages.ts';
 export {
   commitBody,
+  reworded,
+  wrapBody,
   commitMessage,
   defuseTrailers,
   IDENTITY_TRAILER,
   templateProblem,
+  verdictTrailer,
   verdictText,
   completionTrailer,
 } from '../delivery/core/commit-message.ts';

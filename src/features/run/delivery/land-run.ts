@@ -17,7 +17,7 @@ import {
 import { objectStoreOptions } from '../../../shared/workspace/repository/merge-commits.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { comparisonNotes, completionText, skipNotes } from '../../../core/protocol/runs/completion.ts';
-import { RECHECKED_TRAILER, completionTrailer, verdictText } from './core/commit-message.ts';
+import { RECHECKED_TRAILER, completionTrailer, reworded, verdictTrailer } from './core/commit-message.ts';
 import type { LocalLandSite } from './land-site.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import type { LandOptions, LandReport, RunView } from '../types.ts';
@@ -50,6 +50,9 @@ export function landRun(
 ): Promise<Outcome<LandReport>> {
   return catchProblem(async () => {
     const { run } = view.run.spec;
+    if (options.message?.trim() === '') {
+      throw new ProblemError({ kind: 'usage', what: 'the commit message is empty', next: "skein land -m 'feat: {title}'" });
+    }
     await refuseIfHalted(site, view);
     if (view.run.landed === 0) {
       throw new ProblemError({
@@ -258,6 +261,7 @@ class Lander {
         ),
       rebased: ({ task, tree, message }, later) =>
         withVerdict(message, checked.verdicts, later, checked.keepLabel.has(task) ? tree : null),
+      reword: (task, message) => this.#reword(task, message),
     });
     if (!final.ok) throw this.#refusal(final);
     await refuseIfHalted(this.#site, this.#view); // check again, because hooks can take a long time
@@ -277,6 +281,13 @@ class Lander {
       ...hints,
     ];
     return { ...report, verdicts: checked.verdicts, notes };
+  }
+
+  #reword(id: string, message: string): string {
+    const template = this.#options.message;
+    const task = this.#view.tasks.find(({ spec }) => spec.id === id);
+    if (template === undefined || task === undefined) return message;
+    return reworded(message, template, { run: this.#view.run.spec, task: task.spec, merge: task.merge });
   }
 
   #report(
@@ -393,7 +404,7 @@ function acceptsFlakyTest({ run, tasks }: RunView, detail: string): boolean {
  */
 function withVerdict(message: string, verdicts: readonly work.VerdictSummary[], later: number, tree: string | null): string {
   return message
-    .replace(/^Skein-Verdict: .*$/m, () => `Skein-Verdict: ${verdictText(verdicts, later)}`)
+    .replace(/^Skein-Verdict: .*$/m, () => verdictTrailer(verdicts, later))
     .replace(/^Skein-Completion: .*(?:\nSkein-Requirements: .*)?$/m, (kept) =>
       tree === null ? completionTrailer(completionText(verdicts, [])) : `${kept}\n${RECHECKED_TRAILER}: ${tree}`,
     );

@@ -1,6 +1,7 @@
 /** What landing and publishing need from their caller. */
 import type { work } from '../../../core/contracts/index.ts';
 import type { Halts } from '../../../platform/halt/halts.ts';
+import type { Problem } from '../../../platform/types.ts';
 import type { Places } from '../../../runtime/embedded/index.ts';
 import type { GitIo } from '../../../shared/workspace/index.ts';
 import type { RunRequest } from '../types.ts';
@@ -11,6 +12,8 @@ export interface LandSite {
   readonly repository: string;
   readonly places: Places;
   readonly halts: Halts;
+  /** Returns why the run's checks cannot start on this machine, or null if they can. */
+  readonly sandboxProblem: (spec: work.RunRecord['spec']) => Promise<Problem | null>;
   /** Called after each push and each change of a pull request. */
   readonly onSent?: (action: work.OutwardAction) => void;
 }

@@ -3,13 +3,14 @@ import { join } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
 import { rejectOnInterruption } from '../../../runtime/embedded/activity.ts';
 import { fileBlobs } from '../../../runtime/embedded/blobs.ts';
-import type { ActivityIo, Places } from '../../../runtime/embedded/index.ts';
+import type { ActivityIo } from '../../../runtime/embedded/index.ts';
 import { ownIdentity } from '../../../runtime/embedded/process-identity.ts';
 import { readCommit } from '../../../shared/workspace/repository/commits.ts';
 import type { WorkTable } from '../activity-options.ts';
 import { failureText } from '../verdict/core/failure-text.ts';
 import type { Services } from '../goals/io/index.ts';
 import type { RunView } from '../types.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import type { LandSite } from './land-site.ts';
 import { tasksWithSurvivingLabel } from './surviving-labels.ts';
 
@@ -28,7 +29,7 @@ export function runHaltScopes({ run: { spec } }: RunView): string[] {
  * `testsLabels`, `keepLabel` has the tasks whose label still holds there.
  */
 export async function recheck(
-  { io: gitIo, repository, places }: LandSite,
+  site: LandSite,
   view: RunView,
   plan: {
     readonly from: string;
@@ -37,8 +38,9 @@ export async function recheck(
   },
   { testsLabels = false, added = [], ...comparison }: RecheckOptions = {},
 ): Promise<work.CheckResult & { readonly keepLabel: ReadonlySet<string> }> {
+  const { io: gitIo, repository } = site;
   const { spec } = view.run;
-  return withActivities(places, spec, { scopes: runHaltScopes(view), key: plan.to }, async (activities, io) => {
+  return withActivities(site, spec, { scopes: runHaltScopes(view), key: plan.to }, async (activities, io) => {
     const { run, setup, sandbox } = spec;
     const checks = [...spec.checks, ...added];
     const { tree: fromTree } = await readCommit(gitIo, plan.from, { cwd: repository, asUser: true });
@@ -98,7 +100,7 @@ function withNewChecksJudged(checked: work.CheckResult, last: work.TaskRecord | 
 
 /** Applies a change and regenerates derived files, as the landing queue does. The run must have a `regenerate` command. */
 export function composeRegenerated(
-  { repository, places }: LandSite,
+  site: LandSite,
   view: RunView,
   sides: Pick<work.ComposePayload, 'base' | 'change' | 'onto' | 'attributes' | 'combines'>,
 ): Promise<work.ComposeResult> {
@@ -107,9 +109,9 @@ export function composeRegenerated(
   const installOnline = setup !== null || view.tasks.some((task) => task.installOnline === true);
   const regenerate = { ...spec.regenerate!, setup, sandbox, installOnline };
   // Only the composed tree is used, so the task, attempt number, message and time are placeholders.
-  const payload = { ...sides, run, repository, task: 'land', fence: 0, message: 'land\n', time: 0, regenerate };
+  const payload = { ...sides, run, repository: site.repository, task: 'land', fence: 0, message: 'land\n', time: 0, regenerate };
   const key = `${sides.onto}/${sides.change}`;
-  return withActivities(places, spec, { scopes: runHaltScopes(view), key }, (activities, io) =>
+  return withActivities(site, spec, { scopes: runHaltScopes(view), key }, (activities, io) =>
     activities['work.compose'](payload, io),
   );
 }
@@ -119,11 +121,15 @@ export function composeRegenerated(
  * `scopes`. `key` makes their idempotency key unique.
  */
 async function withActivities<T>(
-  places: Places,
+  site: LandSite,
   spec: RunView['run']['spec'],
   { scopes, key }: { readonly scopes: readonly string[]; readonly key: string },
   job: (activities: WorkTable, io: ActivityIo) => Promise<T>,
 ): Promise<T> {
+  const problem = await site.sandboxProblem(spec);
+  if (problem !== null) throw new ProblemError(problem);
+
+  const { places } = site;
   const record = join(places.workspaces(spec.run), 'land.jsonl');
   const [{ connectSupervisor }, { createPureThread, createWorkActivities }] = await Promise.all([
     import('../../../runtime/embedded/supervisor/client.ts'),

@@ -31,7 +31,9 @@ import { makePlan } from './core/plan.ts';
 import { sortByDependencies } from '../tasks/core/task-order.ts';
 import { screeningSettings } from '../verdict/screening-settings.ts';
 import { agentSandboxProblem } from '../workspace/agent-sandbox.ts';
+import { sandboxProblem } from '../../../platform/required-sandbox.ts';
 import { chooseReviewer } from './default-reviewer.ts';
+import { CONVENTIONAL_NOTE, usesConventionalCommits } from './commit-style.ts';
 import { costNotes } from './cost-notes.ts';
 import { checkedAccess, grantedServiceNotes, hiddenLoginNotes } from '../workspace/access.ts';
 import { mergeAllowances, NO_ALLOWANCES, defaultAllowances, defaultConcurrency } from '../../../platform/default-limits.ts';
@@ -139,8 +141,9 @@ export async function prepare(
   );
   if (reproducerProblem !== null) return { ok: false, problem: reproducerProblem };
 
-  const sandbox = request.sandbox ? await detectSandbox() : { mode: 'none' as const, why: 'disabled by --no-sandbox' };
-  const config = { ...checksConfig(request.checks), jobs: request.jobs, access: request.access, sandbox: sandbox.mode };
+  // The plan never falls back to what the machine has. It is still made, so that `skein plan` can show it.
+  const sandbox: work.RunSpec['sandbox'] = request.sandbox === false ? 'none' : 'full';
+  const config = { ...checksConfig(request.checks), jobs: request.jobs, access: request.access, sandbox };
   const detected = await detectForRun(opened.top, tree, config, request.setup ?? null, path);
   // A linter that cannot run only gets a note, but a command without its package manager or tests that nothing runs refuse the run.
   const fatal = detected.missingManager;
@@ -157,16 +160,8 @@ export async function prepare(
     return refuse({ kind: 'missing', what: refusal.what, details: refusal.details, next: refusal.next });
   }
 
-  if (request.sandboxRequired === true && sandbox.mode !== 'full') {
-    return refuse({
-      kind: 'policy',
-      what: `skein.yaml requires a full sandbox, but the sandbox of this run would be: ${sandbox.mode}${sandbox.why === '' ? '' : ` (${sandbox.why})`}`,
-
-      next: 'run skein doctor to find the cause, or remove "sandbox: full" from "policies" in skein.yaml',
-    });
-  }
-  const sandboxProblem = await agentSandboxProblem([...userAgents, ...reviewers.value], sandbox.mode);
-  if (sandboxProblem !== null) return { ok: false, problem: sandboxProblem };
+  const agentProblem = await agentSandboxProblem([...userAgents, ...reviewers.value], sandbox);
+  if (agentProblem !== null) return { ok: false, problem: agentProblem };
 
   const wanted = wantedGoals(request, hasTasks);
   if (!wanted.ok) return wanted;
@@ -177,7 +172,7 @@ export async function prepare(
     checks: await plainChecks(detected.checks, { repository: opened.top, tree: opened.head }, io),
     // Leaves out the senior agent, if it was added only to take over failed tasks.
     agents: agents.value.slice(0, request.agents.length),
-    sandbox: sandbox.mode,
+    sandbox,
   });
   if (!goalPlan.ok) return goalPlan;
   const goals = goalPlan.value;
@@ -255,7 +250,7 @@ export async function prepare(
     services: [...goals.services],
     setup,
     limits,
-    sandbox: sandbox.mode,
+    sandbox,
     passEnv: [...request.passEnv],
     planHash: plan.hash,
     ...routing.value,
@@ -268,6 +263,7 @@ export async function prepare(
     ...(opened.branch === null ? {} : { baseBranch: opened.branch.replace('refs/heads/', '') }),
     ...(directory === '' ? {} : { directory }),
     ...(request.commitMessage === undefined ? {} : { commitMessage: request.commitMessage }),
+    ...((await usesConventionalCommits(tree)) && { conventionalCommits: true as const }),
     ...(request.attachments === undefined ? {} : { attachments: resolve(request.cwd, request.attachments) }),
     ...images.value.field,
     ...(request.commitAsUser === true ? { commitAsUser: true as const } : {}),
@@ -306,27 +302,29 @@ export async function prepare(
     swarm: { worth: plan.swarm, why: plan.verdict },
   };
 
+  const unavailableSandbox = await sandboxProblem(sandbox);
   const notes = [
     ...tasks.value.notes,
     ...placed.value.notes,
     ...reviewer.notes,
     ...userAgents.flatMap((agent) => modelNote(agent, isUnpriced(agent, process.env)) ?? []),
-    ...[...userAgents, ...reviewers.value].flatMap((agent) => modelAgentNotes(agent, sandbox.mode)),
-    ...userAgents.flatMap((agent) => presetNotes(agent, sandbox.mode)),
+    ...[...userAgents, ...reviewers.value].flatMap((agent) => modelAgentNotes(agent, sandbox)),
+    ...userAgents.flatMap((agent) => presetNotes(agent, sandbox)),
     // `only` is null for the user's agents. For an agent that a goal brings, it is that goal's name.
     ...spec.agents.flatMap((agent) => (agent.only === null ? placeholderNotes(agent) : [])),
     ...userAgents.flatMap((agent) => unusableProgramNotes(agent, opened.top)),
     ...(hasTaughtMemories ? mcpNotes(userAgents) : []),
     ...costNotes(spec),
+    ...(spec.conventionalCommits === true && spec.commitMessage === undefined && ordered.length > 0 ? [CONVENTIONAL_NOTE] : []),
     ...hiddenLoginNotes(spec, process.env),
-    ...(identity?.value?.signs === true && sandbox.mode !== 'full' ? [EXPOSED_KEY_NOTE] : []),
+    ...(identity?.value?.signs === true && sandbox !== 'full' ? [EXPOSED_KEY_NOTE] : []),
     ...opened.notes,
     ...serviceNotes(spec),
     ...grantedServiceNotes(spec),
     ...detected.notes,
     ...goals.notes,
     ...detected.unavailable.map(unavailableNote),
-    ...(sandbox.why === '' ? [] : [`sandbox: ${sandbox.mode}: ${sandbox.why}`]),
+    ...(await sandboxNotes(sandbox, unavailableSandbox)),
   ];
 
   const agentsFound = found.flatMap(({ name }) =>
@@ -345,6 +343,7 @@ export async function prepare(
       agentsFound,
       notes,
       unavailable: detected.unavailable,
+      ...(unavailableSandbox === null ? {} : { refusal: unavailableSandbox }),
     },
   };
 }
@@ -354,6 +353,13 @@ export function unavailableNote({ check, cause, todo }: Prepared['unavailable'][
   return /^(?:dependencies|npm|pnpm|yarn|bun)$/.test(check)
     ? `${cause}: ${todo}`
     : `check ${check} cannot run: ${cause}; ${todo}`;
+}
+
+/** Says that the run would be refused, or else what the full sandbox lacks on this machine. */
+async function sandboxNotes(sandbox: work.RunSpec['sandbox'], refusal: Problem | null): Promise<string[]> {
+  if (refusal !== null) return [`sandbox: this run would be refused: ${refusal.what}; ${refusal.next}`];
+  const lacks = sandbox === 'full' ? (await detectSandbox()).why : '';
+  return lacks === '' ? [] : [`sandbox: full: ${lacks}`];
 }
 
 async function resolveAgents(

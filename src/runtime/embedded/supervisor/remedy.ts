@@ -1,4 +1,4 @@
-/** Diagnoses why a Linux machine forbids the namespaces that a sandbox needs, and tells the user how to allow them. */
+/** Diagnoses why a machine has no full sandbox, and tells the user how to get one. */
 import { existsSync, readFileSync } from 'node:fs';
 import { findTool } from './sandbox.ts';
 
@@ -25,7 +25,17 @@ export function readRestrictions(): Restrictions {
   };
 }
 
-/** Returns one sentence of advice for a machine on which no sandbox could be set up. */
+/** Returns one sentence of advice. `why` is the reason that `detectSandbox` gave. */
+export function sandboxRemedy(why: string): string {
+  if (why.startsWith('SKEIN_SANDBOX_BACKEND')) return 'unset SKEIN_SANDBOX_BACKEND';
+  if (process.platform === 'linux') return namespaceRemedy();
+  if (process.platform !== 'darwin') return 'use Linux or macOS';
+  return why.includes('not installed')
+    ? 'install Skein again, without --omit=optional'
+    : 'run Skein outside any other sandbox: macOS does not nest them';
+}
+
+/** Returns one sentence of advice for a Linux machine on which no sandbox could be set up. */
 export function namespaceRemedy({ hasBubblewrap, inContainer, appArmor, sysctl }: Restrictions = readRestrictions()): string {
   const allow = (assignment: string): string => `sudo sysctl -w ${assignment}`;
   const unrestricted = allow('kernel.apparmor_restrict_unprivileged_userns=0');

@@ -15,10 +15,12 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
+import { reclaimCopies } from '../environment/private-copies.ts';
 import { splitNul } from './base.ts';
 import { checkOut } from './checkout.ts';
 import { readConversions, quoteGitValue, withFilters } from './filters.ts';
 import { git, type GitIo, gitOk, type GitOptions, type Repository, userEnvironment } from './git.ts';
+import { removeTree } from './remove-tree.ts';
 
 /** In the order in which `git commit` runs them. */
 const HOOKS = ['pre-commit', 'prepare-commit-msg', 'commit-msg'] as const;
@@ -51,13 +53,13 @@ export type HookOutcome =
       readonly lines: readonly string[];
     };
 
-export interface HookRun {
+export interface HookCheckout {
   readonly hooks: Hooks;
   /** A full ref name, such as `refs/heads/main`. */
   readonly branch: string;
-  /** Oldest first. The first commit's parent is the user's HEAD. */
-  readonly commits: readonly HookedCommit[];
-  /** An unused path for the checkout, which the caller removes afterwards. */
+  /** The user's HEAD, which has the hooks' own files. */
+  readonly from: string;
+  /** A temporary path for the checkout. */
   readonly into: string;
   /** Puts the user's installed dependencies into the checkout. */
   readonly prepare?: ((tree: string) => Promise<unknown>) | undefined;
@@ -82,14 +84,37 @@ export async function findCommitHooks(io: GitIo, { top }: Repository): Promise<H
 }
 
 /**
+ * Makes a checkout for the hooks, calls `use`, and removes it again. `use` gets a function that runs the hooks on commits, oldest
+ * first, and the tree of `from`.
+ */
+export async function withHookCheckout<T>(
+  io: GitIo,
+  repository: Repository,
+  checkout: HookCheckout,
+  use: (run: (commits: readonly HookedCommit[]) => Promise<HookOutcome>, tree: string) => Promise<T>,
+): Promise<T> {
+  await removeTree(checkout.into);
+  try {
+    const inTree = await hookCheckout(io, repository, checkout);
+    const isHookFile = await hookFiles(io, repository, checkout.hooks, checkout.from);
+    const tree = await gitOk(io, ['rev-parse', `${checkout.from}^{tree}`], inTree);
+    return await use((commits) => runHooks(io, { ...checkout, inTree, isHookFile }, commits), tree);
+  } finally {
+    reclaimCopies(checkout.into);
+    await removeTree(checkout.into);
+  }
+}
+
+/**
  * For each commit in turn, points the checkout's branch at the parent, stages the commit's tree, and runs the hooks. Stops at the
  * first hook that fails or stages further changes.
  */
-export async function runHooks(io: GitIo, repository: Repository, run: HookRun): Promise<HookOutcome> {
-  const { hooks, branch, commits, into } = run;
-  const from = commits[0]!.parent;
-  const inTree = await hookCheckout(io, repository, run, from);
-  const isHookFile = await hookFiles(io, repository, hooks, from);
+async function runHooks(
+  io: GitIo,
+  checkout: HookCheckout & { readonly inTree: GitOptions; readonly isHookFile: (path: string) => boolean },
+  commits: readonly HookedCommit[],
+): Promise<HookOutcome> {
+  const { hooks, branch, from, into, inTree, isHookFile } = checkout;
   const kept = new Set<string>();
   const messages: string[] = [];
   const messageFile = join(into, '.git', 'COMMIT_EDITMSG');
@@ -156,8 +181,7 @@ export function runAsUser(
 async function hookCheckout(
   io: GitIo,
   repository: Repository,
-  { hooks, branch, into, prepare }: HookRun,
-  from: string,
+  { hooks, branch, from, into, prepare }: HookCheckout,
 ): Promise<GitOptions> {
   const { inTree } = await checkOut(io, repository, { into, tree: from, head: `ref: ${branch}` });
   const { out } = await git(io, ['config', '-z', '--list'], { cwd: repository.top, asUser: true });

@@ -3,13 +3,11 @@
  * and signs the commits if `commit.gpgSign` is set. The trees stay exactly as they were checked. It writes objects but moves no
  * ref.
  */
-import { reclaimCopies } from '../environment/private-copies.ts';
-import { type HookName, type HookOutcome, findCommitHooks, runAsUser, runHooks } from './commit-hooks.ts';
+import { type HookName, findCommitHooks, runAsUser, withHookCheckout } from './commit-hooks.ts';
 import { type CommitText, commitId, readCommit, trailers, writeCommit } from './commits.ts';
 import { type GitIo, repositoryAt } from './git.ts';
 import { parseLandingKeys } from './landing.ts';
 import type { LandPlan, LandRefusal } from './land-on-user-branch.ts';
-import { removeTree } from './remove-tree.ts';
 import { commitAsUser } from './user-commits.ts';
 
 export interface CommitRules {
@@ -26,6 +24,8 @@ export interface CommitRules {
     commit: { readonly task: string; readonly tree: string; readonly message: string },
     later: number,
   ) => string;
+  /** Returns the message that the user wants for a task's commit instead. */
+  readonly reword?: ((task: string, message: string) => string) | undefined;
 }
 
 /** Returns the plan with its final commits and notes for the user, or a refusal if a hook or signing failed. */
@@ -42,8 +42,9 @@ export async function applyCommitRules(
   for (const [i, { task, was, commit }] of plan.commits.entries()) {
     const before = await readCommit(io, was, inside);
     const draft = await readCommit(io, commit, inside);
-    const message = before.tree === draft.tree ? undefined : rules.rebased?.({ ...draft, task }, plan.commits.length - 1 - i);
-    drafts.push({ ...draft, task, parent: draft.parents[0]!, message: message ?? draft.message });
+    const rebased = before.tree === draft.tree ? undefined : rules.rebased?.({ ...draft, task }, plan.commits.length - 1 - i);
+    const message = rebased ?? draft.message;
+    drafts.push({ ...draft, task, parent: draft.parents[0]!, message: rules.reword?.(task, message) ?? message });
   }
   const notes: string[] = [];
   let messages: readonly string[] = drafts.map(({ message }) => message);
@@ -52,15 +53,8 @@ export async function applyCommitRules(
   if (hookNames !== '' && !rules.hooks) {
     notes.push(`hooks skipped (--no-verify): ${hookNames}`);
   } else if (hookNames !== '') {
-    await removeTree(rules.scratch);
-    const run = { hooks, branch: plan.branch, commits: drafts, into: rules.scratch, prepare: rules.prepare };
-    let hookOutcome: HookOutcome;
-    try {
-      hookOutcome = await runHooks(io, repository, run);
-    } finally {
-      reclaimCopies(rules.scratch);
-      await removeTree(rules.scratch);
-    }
+    const checkout = { hooks, branch: plan.branch, from: drafts[0]!.parent, into: rules.scratch, prepare: rules.prepare };
+    const hookOutcome = await withHookCheckout(io, repository, checkout, (runHooks) => runHooks(drafts));
     if (!hookOutcome.ok) {
       const message = `the ${hookOutcome.hook} hook ${hookOutcome.what} the commit of ${hookOutcome.task}; nothing was landed`;
       return { ok: false, reason: 'hook', message, todo: remedyFor(hookOutcome.hook), paths: hookOutcome.lines };
@@ -98,7 +92,7 @@ function remedyFor(hook: HookName): string {
   const skip = '`skein land --no-verify` skips the hooks';
   return hook === 'pre-commit'
     ? `add the hook's command to \`checks:\` in skein.yaml, so that agents must pass it; ${skip}`
-    : `set \`commit-message\` in skein.yaml for the next run, for example "feat: {title}"; ${skip}`;
+    : `give another message, for example \`skein land -m 'feat: {title}'\`, and set \`commit-message\` in skein.yaml for later runs; ${skip}`;
 }
 
 function signingRefusal(output: readonly string[]): LandRefusal {
@@ -115,5 +109,5 @@ function signingRefusal(output: readonly string[]): LandRefusal {
 function withSkeinTrailers(message: string, original: string): string {
   const hasIdentity = trailers(message, 'Skein-Identity').join() === trailers(original, 'Skein-Identity').join();
   if (hasIdentity && parseLandingKeys(message).at(-1) === parseLandingKeys(original).at(-1)) return message;
-  return `${message.trimEnd()}\n\n${original.match(/^Skein-(?:Run|Task|Identity): .*\n/gm)?.join('') ?? ''}`;
+  return `${message.trimEnd()}\n\n${original.match(/^Skein-(?:Run|Task|Identity): (?:.*\\\n)*.*\n/gm)?.join('') ?? ''}`;
 }

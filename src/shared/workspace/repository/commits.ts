@@ -91,11 +91,16 @@ export async function writeCommit(objects: string, commit: CommitText, durable =
  */
 export function trailers(message: string, key: string): readonly string[] {
   const prefix = `${key}: `;
-  const lines = message
+  const lines = unfoldTaskTrailers(message)
     .split(/\n\s*\n/)
     .map((paragraph) => paragraph.split('\n').filter((line) => line.startsWith(prefix)))
     .findLast((found) => found.length > 0);
   return (lines ?? []).map((line) => line.slice(prefix.length).trim());
+}
+
+/** Joins the lines of a `Skein-Task` trailer whose id was too long for one. Each but the last ends with a backslash. */
+export function unfoldTaskTrailers(message: string): string {
+  return message.replaceAll(/^(?: {4})?Skein-Task: (?:.*\\\n)+ +/gm, (folded) => folded.replaceAll(/\\\n +/g, ''));
 }
 
 function encode(commit: CommitText): { readonly text: string; readonly object: LooseObject } {

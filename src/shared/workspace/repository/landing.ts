@@ -11,7 +11,7 @@
  */
 import type { work } from '../../../core/contracts/index.ts';
 import { ActivityError, type ActivityFunction } from '../../../runtime/embedded/activity.ts';
-import { commitId, type CommitText, readCommit, trailers, writeCommit } from './commits.ts';
+import { commitId, type CommitText, readCommit, trailers, unfoldTaskTrailers, writeCommit } from './commits.ts';
 import { type GitIo, gitOk, type Repository, repositoryAt } from './git.ts';
 import { baseRef, runBranchRef } from './names.ts';
 import { workingTreesOnBranch, moveRef, readRef } from './refs.ts';
@@ -197,7 +197,7 @@ const landingKey = (one: Landing): string => `${one.run} ${one.task} ${one.fence
 export function parseLandingKeys(message: string): readonly string[] {
   let run = '';
   const keys: string[] = [];
-  for (const [, name, value] of message.matchAll(/^(?: {4})?Skein-(Run|Task): (.*)$/gm)) {
+  for (const [, name, value] of unfoldTaskTrailers(message).matchAll(/^(?: {4})?Skein-(Run|Task): (.*)$/gm)) {
     if (name === 'Run') run = value!.trim();
     else keys.push(`${run} ${value!.trim()}`);
   }

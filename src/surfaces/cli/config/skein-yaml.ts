@@ -81,7 +81,6 @@ export function skeinYaml({ spec, agentsFound, jobs = [] }: Prepared): string {
     '',
     '# policies:',
     '#   fail-on: open # also exit with 1 if a check still fails or a task that Skein found is left open',
-    '#   sandbox: full # refuse to start unless the full sandbox is available',
   ];
   return `${lines.join('\n')}\n`;
 }

@@ -224,6 +224,7 @@ export const MESH_FLAGS: Flags = {
     help: 'up: agent program for jobs that need this capability, such as `reasoning=claude`',
   },
   'pass-env': { type: 'string', multiple: true, value: 'NAME', help: 'up: pass this environment variable to agent programs' },
+  'no-sandbox': { type: 'boolean', help: 'up: run agent programs without the sandbox, with your full permissions' },
   'max-agents': { type: 'string', value: 'N', help: 'up: maximum number of concurrent agent programs', default: '8' },
   'max-cost': { type: 'string', value: 'USD', help: 'up: budget for the cost of all agent programs', default: '20' },
   limit: {

@@ -36,8 +36,13 @@ const ATTACH: Flags = {
   attach: { type: 'string', multiple: true, value: 'FILE', help: 'Give the agent this PNG, JPEG, GIF or WebP image' },
 };
 
+/** For the commands that continue a run. It keeps its sandbox, so one that was started with the flag does not need it again. */
+const KEPT_SANDBOX: Flags = {
+  'no-sandbox': { type: 'boolean', help: 'Continue a run that an earlier release started without the full sandbox' },
+};
+
 /** The flags of `skein run` that `skein watch` does not accept. */
-const NOT_FOR_TICKETS = ['message', 'rerun', 'directory', 'goal', 'mutants', 'max-minutes', 'on', 'fail-on'];
+const NOT_FOR_TICKETS = ['message', 'rerun', 'directory', 'goal', 'mutants', 'max-minutes', 'on', 'fail-on', 'no-verify'];
 
 export const RUNNING: Commands = {
   run: {
@@ -261,6 +266,7 @@ export const RUNNING: Commands = {
       ...YES,
       ...HOME,
       ...ON_CLUSTER,
+      ...KEPT_SANDBOX,
     },
     commonFlags: ['max-cost', 'max-minutes', 'max-agents', 'max-attempts', 'reason', 'yes'],
     examples: [
@@ -367,6 +373,7 @@ export const REVIEW: Commands = {
       ...DAILY_BUDGET,
       ...FAIL_ON,
       ...DECISION,
+      ...KEPT_SANDBOX,
     },
     commonFlags: ['message', 'all', 'change'],
     examples: [
@@ -411,6 +418,7 @@ export const REVIEW: Commands = {
       'no-edits': { type: 'boolean', help: "Do not hand in the edits in the task's checkout" },
       ...DAILY_BUDGET,
       id: { type: 'string', value: 'ID', help: 'Send the reply only once, however often the command is repeated' },
+      ...KEPT_SANDBOX,
     },
     examples: [
       ["skein reply migration -m 'Use staging'", 'Answer a question'],
@@ -429,6 +437,7 @@ export const REVIEW: Commands = {
     ],
     flags: {
       serve: { type: 'boolean', help: "Instead, start the application with the task's change in the sandbox, and print its URL" },
+      ...KEPT_SANDBOX,
     },
     examples: [
       ['skein open parser', 'Look at the work of one task'],
@@ -445,16 +454,24 @@ export const REVIEW: Commands = {
       `Checks the run's ready changes again on top of your current branch, then moves that branch. If a task conflicts, its agent resolves that first, within the run's limits. ${NEWEST} To take only some tasks of a run, name them.`,
     ],
     flags: {
+      message: {
+        type: 'string',
+        short: 'm',
+        value: 'TEXT',
+        help: 'Message of each commit, which may contain `{title}` and the other placeholders of `commit-message`',
+      },
       'no-verify': { type: 'boolean', help: "Skip the repository's commit hooks" },
       'no-resolve': { type: 'boolean', help: 'Start no agent to resolve a conflict' },
       ...DAILY_BUDGET,
       ...FAIL_ON,
       'dry-run': { type: 'boolean', help: 'Show what would land, and the id of that plan' },
       plan: { type: 'string', value: 'ID', help: 'Fail unless the plan is still the one that `--dry-run` showed' },
+      'no-sandbox': { type: 'boolean', help: 'Run the checks with your full permissions if this machine lacks the full sandbox' },
     },
     examples: [
       ['skein land', 'Land the newest run'],
       ['skein land parser', 'Land one task, with its follow-ups and the tasks that it needs'],
+      ["skein land parser -m 'fix(parser): accept tabs'", 'Land it with another commit message'],
       ['skein land 12 parser docs', 'Land two tasks of run 12'],
     ],
     guide: 'guides/git.md',
@@ -475,6 +492,7 @@ export const REVIEW: Commands = {
       ...FAIL_ON,
       remote: { type: 'string', value: 'NAME', help: 'Remote to push to', default: "the base branch's push remote" },
       base: { type: 'string', value: 'BRANCH', help: 'Branch to merge into', default: 'the branch that the run started from' },
+      ...KEPT_SANDBOX,
     },
     examples: [
       ['skein pr', 'Open a pull request for the newest run'],
@@ -523,6 +541,7 @@ export const SETUP: Commands = {
     ],
     flags: {
       print: { type: 'boolean', help: 'Print the file, and write and try nothing' },
+      'no-sandbox': { type: 'boolean', help: 'Try the jobs as `skein run --no-sandbox` would run them' },
       fleet: { type: 'boolean', help: 'Write a starter `fleet.ts` instead' },
       chat: {
         type: 'boolean',

@@ -99,7 +99,7 @@ export function planText(prepared: Prepared, settings: Settings, style: Style): 
           return amounts === '' ? [] : [limitRow(name, amounts, 'default')];
         }),
         ...(limits.agents ?? []).map((own) => limitRow(`agent ${own.name}`, formatAgentLimits(own), 'default')),
-        limitRow('sandbox', spec.sandbox === 'none' ? 'none: git changes are only detected' : spec.sandbox, 'default'),
+        limitRow('sandbox', formatSandbox(prepared), 'default'),
       ],
       [2, 1],
     ),
@@ -129,6 +129,11 @@ export function planText(prepared: Prepared, settings: Settings, style: Style): 
   lines.push(...agentsOnPathLines(prepared, style, addHeading));
   for (const note of prepared.notes) lines.push('', ...wrap(style, `note: ${clean(note)}`, 0));
   return lines;
+}
+
+function formatSandbox({ spec, refusal }: Prepared): string {
+  if (refusal !== undefined) return 'not available: the run would be refused';
+  return spec.sandbox === 'none' ? 'none: git changes are only detected' : spec.sandbox;
 }
 
 /** What the run permits beyond the defaults. Like commands, these are never truncated. */

@@ -49,7 +49,10 @@ export async function prepareRunFromFlags(
   );
   if (!request.ok) return request;
   let prepared = await runs.prepare(withoutAgents ? { ...request.value, agents: [] } : request.value);
-  if (prepared.ok && (await wantsReproduction(request.value, prepared.value, surface, mayAsk))) {
+  if (
+    prepared.ok &&
+    (await wantsReproduction(request.value, prepared.value, surface, mayAsk && prepared.value.refusal === undefined))
+  ) {
     prepared = await runs.prepare({ ...request.value, reproduce: true });
   }
   if (!prepared.ok) return prepared;

@@ -132,7 +132,9 @@ export class Machine {
         throw new Error(`it has skein ${version} and this machine has ${this.#version}; install the same version on both`);
       }
       if (this.#sandbox === 'full' && sandbox !== 'full') {
-        throw new Error(`its sandbox is ${sandbox}, but this run uses a full sandbox`);
+        throw new Error(
+          `its sandbox is ${sandbox}, but this run uses a full sandbox; skein doctor on that machine prints the remedy`,
+        );
       }
 
       const earlier = this.#session;

@@ -5,8 +5,11 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import { completionText, requirementsLeftText } from '../../../../core/protocol/runs/completion.ts';
 import type { Completion } from '../../verdict/core/completion.ts';
+import { conventionalTitle, isTypePrefix } from './conventional-subject.ts';
+import { fitTrailer, LINE_MAX, shortened, wrapLines } from './message-lines.ts';
 
 const SUBJECT_MAX = 72; // the length that git's tools show without truncation
+const TITLE_MIN = 40; // what a title keeps, however much else a template puts into the subject
 const BODY_MAX = 4000;
 
 export const IDENTITY_TRAILER = 'Skein-Identity';
@@ -16,11 +19,15 @@ export const RECHECKED_TRAILER = 'Skein-Rechecked';
 const PLACEHOLDERS = ['title', 'text', 'id', 'run', 'agent'] as const;
 
 export interface CommitFacts {
-  readonly run: Pick<work.RunSpec, 'run' | 'commitMessage'>;
-  readonly task: work.TaskSpec;
+  readonly run: Pick<work.RunSpec, 'run' | 'commitMessage' | 'conventionalCommits'>;
+  readonly task: Pick<work.TaskSpec, 'id' | 'title' | 'text' | 'isFollowUp' | 'identity'>;
   readonly attempt: Pick<work.AttemptRecord, 'fence' | 'agent' | 'approval' | 'editedBy' | 'automatic'>;
   readonly merge?: work.MergeRequest | undefined;
 }
+
+type BodyFacts = Omit<CommitFacts, 'attempt'> & { readonly attempt: Pick<work.AttemptRecord, 'agent' | 'editedBy'> };
+type Values = Readonly<Record<string, string>>;
+type CheckStatus = Pick<work.VerdictSummary, 'check' | 'status'>;
 
 /**
  * The check results of a commit. They are known only after the commit was created, so a copy of it lands, with the results in its
@@ -28,7 +35,7 @@ export interface CommitFacts {
  * (`verifiedBy`).
  */
 export interface CommitVerdict extends Completion {
-  readonly verdicts: readonly work.VerdictSummary[];
+  readonly verdicts: readonly CheckStatus[];
   /**
    * Queued commits can be checked together, by checking only the last one. This is the number of later commits that the checked
    * tree includes. 0 means that this commit's own tree was checked.
@@ -49,43 +56,57 @@ export function commitMessage(facts: CommitFacts, verdict?: CommitVerdict): stri
     ...(verdict === undefined ? [] : verdictTrailers(verdict, attempt.approval?.by)),
   ];
   const identity = task.identity === undefined ? '' : `${IDENTITY_TRAILER}: ${task.identity}\n`;
-  return `${commitBody(facts)}\n\n${trailers.join('\n')}\n${identity}`;
+  return `${wrapBody(commitBody(facts))}\n\n${trailers.map(fitTrailer).join('\n')}\n${identity}`;
 }
 
-/** Returns the part of the message above the trailers. */
-export function commitBody({
-  run,
-  task,
-  attempt,
-  merge,
-}: Omit<CommitFacts, 'attempt'> & { readonly attempt: Pick<work.AttemptRecord, 'agent' | 'editedBy'> }): string {
+/** Returns the part of the message above the trailers, before its lines are wrapped. */
+export function commitBody({ run, task, attempt, merge }: BodyFacts): string {
   const isFollowUp = task.isFollowUp === true && merge === undefined;
-  // A suffix leaves intact the prefixes that commit hooks look for, such as `fix:` or a ticket's key.
-  const suffix = attempt.editedBy === undefined ? ' (address feedback)' : ' (manual edit)';
-  const title = isFollowUp ? shortened(oneLine(task.title), SUBJECT_MAX - suffix.length) + suffix : oneLine(task.title);
   const written = task.text.trim();
   const text = merge !== undefined || isFollowUp || written === task.title.trim() ? '' : shortened(written, BODY_MAX);
-  const values: Readonly<Record<string, string>> = {
-    title,
-    text,
-    id: oneLine(task.id),
-    run: run.run,
-    agent: oneLine(attempt.agent),
-  };
-  const body =
-    run.commitMessage === undefined
-      ? `${shortened(title, SUBJECT_MAX)}\n\n${text}`
-      : run.commitMessage.replaceAll(/\{(\w+)\}/g, (whole, name: string) =>
-          Object.hasOwn(values, name) ? values[name]! : whole,
-        );
-  return sanitizeBody(body.trim() === '' ? title : body.trim());
+  const values = { text, id: oneLine(task.id), run: run.run, agent: oneLine(attempt.agent) };
+  const template = run.commitMessage?.trim() ?? '{title}\n\n{text}';
+
+  // A suffix leaves intact the prefixes that commit hooks look for, such as `fix:` or a ticket's key.
+  const followUp = attempt.editedBy === undefined ? ' (address feedback)' : ' (manual edit)';
+  const suffix = isFollowUp ? followUp : '';
+  const plain = oneLine(task.title);
+  const title = run.conventionalCommits === true ? conventionalTitle(plain, subjectPrefix(template, values)) : plain;
+  const room = run.commitMessage === undefined || isFollowUp ? SUBJECT_MAX : titleRoom(template, values);
+  const body = fill(template, { ...values, title: shortened(title, room - suffix.length) + suffix }).trim();
+  return sanitizeBody(body === '' ? plain : body);
+}
+
+/** Wraps the lines below the subject. */
+export function wrapBody(body: string): string {
+  const [subject, ...lines] = body.split('\n');
+  // Wrapping may put `Skein-` at the start of a line, and defusing that takes one more column.
+  return lines.length === 0 ? body : `${subject}\n${defuseTrailers(wrapLines(lines.join('\n'), LINE_MAX - 1))}`;
+}
+
+/**
+ * Replaces what stands above the trailers of a task's commit. `template` is like `commit-message`. Trailers of earlier releases are
+ * shortened too, because they may be what a hook objects to.
+ */
+export function reworded(message: string, template: string, { run, task, merge }: Omit<BodyFacts, 'attempt'>): string {
+  const trailers = message.slice(message.lastIndexOf('\nSkein-Run: ') + 1);
+  const agent = /^Skein-Agent: (.*)$/m.exec(trailers)?.[1] ?? '';
+  const editedBy = /^Skein-Edited-By: (.*)$/m.exec(trailers)?.[1];
+  const isConventional = run.conventionalCommits === true || isTypePrefix(subjectPrefix(template.trim(), {}));
+  const body = commitBody({
+    run: { run: run.run, commitMessage: template, ...(isConventional && { conventionalCommits: true }) },
+    task,
+    attempt: { agent, ...(editedBy !== undefined && { editedBy }) },
+    merge,
+  });
+  return `${wrapBody(body)}\n\n${trailers.split('\n').map(fitTrailer).join('\n')}`;
 }
 
 /**
  * Formats the value of the `Skein-Verdict` trailer, such as `red (lint), green (npm test) when it landed`. `later` is
  * `CommitVerdict.later`.
  */
-export function verdictText(verdicts: readonly work.VerdictSummary[], later = 0): string {
+export function verdictText(verdicts: readonly CheckStatus[], later = 0): string {
   if (verdicts.length === 0) return 'no checks';
   const parts = (['red', 'timed-out', 'unavailable', 'green'] as const).flatMap((status) => {
     const names = verdicts.filter((verdict) => verdict.status === status).map(({ check }) => oneLine(check));
@@ -110,7 +131,27 @@ export function defuseTrailers(text: string): string {
 }
 
 export function completionTrailer(completion: string): string {
-  return `Skein-Completion: ${oneLine(completion)}`;
+  return fitTrailer(`Skein-Completion: ${oneLine(completion)}`);
+}
+
+export function verdictTrailer(verdicts: readonly CheckStatus[], later: number): string {
+  return fitTrailer(`Skein-Verdict: ${verdictText(verdicts, later)}`);
+}
+
+function fill(template: string, values: Values): string {
+  return template.replaceAll(/\{(\w+)\}/g, (whole, name: string) => (Object.hasOwn(values, name) ? values[name]! : whole));
+}
+
+/** What the template puts before the title. */
+function subjectPrefix(template: string, values: Values): string {
+  return fill(template.split('{title}', 1)[0]!, values);
+}
+
+/** The length that the template's subject leaves for the title. Further down, a title is wrapped instead. */
+function titleRoom(template: string, values: Values): number {
+  const subject = template.split('\n', 1)[0]!;
+  if (!subject.includes('{title}')) return Infinity;
+  return Math.max(TITLE_MIN, LINE_MAX - fill(subject, { ...values, title: '' }).length);
 }
 
 function verdictTrailers(
@@ -121,7 +162,7 @@ function verdictTrailers(
   const review = approver === undefined ? 'allowed in advance' : `approved by ${oneLine(approver)}`;
   const left = requirementsLeftText(evidence);
   return [
-    `Skein-Verdict: ${verdictText(verdicts, later)}`,
+    verdictTrailer(verdicts, later),
     completionTrailer(completionText(verdicts, verifiedBy, newTests, evidence)),
     ...(left === '' ? [] : [`Skein-Requirements: ${left}`]),
     ...(approver === undefined && kinds === '' ? [] : [`Skein-Review: ${review}${kinds === '' ? '' : ` (${kinds})`}`]),
@@ -130,15 +171,6 @@ function verdictTrailers(
 
 function formatList(names: readonly string[], max: number): string {
   return names.length <= max ? names.join(', ') : `${names.slice(0, max).join(', ')} and ${names.length - max} more`;
-}
-
-function shortened(text: string, max: number): string {
-  return text.length <= max
-    ? text
-    : `${text
-        .slice(0, max - 3)
-        .replace(/[\uD800-\uDBFF]$/, '')
-        .trimEnd()}...`;
 }
 
 function oneLine(text: string): string {

@@ -3,7 +3,7 @@
  * or without indentation. It does no I/O.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import { commitBody, IDENTITY_TRAILER } from '../../delivery/core/commit-message.ts';
+import { commitBody, IDENTITY_TRAILER, wrapBody } from '../../delivery/core/commit-message.ts';
 import { EARLIER_FAILURE } from '../../tasks/core/earlier-failure.ts';
 import { collapse, NO_NAME, parseIdentity, type TaskIdentity } from '../../tasks/core/identity.ts';
 
@@ -87,7 +87,11 @@ export class TaskMatcher {
     const same = named.filter(({ task }) => {
       const isComplete = this.#template?.includes('{title}') === true && (task.text === '' || this.#template.includes('{text}'));
       const runs = isComplete ? [{ run }, { run, commitMessage: this.#template }] : [{ run }];
-      return runs.some((one) => endsWithLines(lines, commitBody({ run: one, task: { ...task, id }, attempt: { agent } })));
+      const bodies = runs
+        .flatMap((one) => [one, { ...one, conventionalCommits: true as const }])
+        .map((one) => commitBody({ run: one, task: { ...task, id }, attempt: { agent } }));
+      // Releases up to 0.7.0 did not wrap lines.
+      return bodies.some((text) => endsWithLines(lines, text) || endsWithLines(lines, wrapBody(text)));
     });
     if (same.length > 0) return { same: same.length === 1 ? ids(same) : [], edited: [], moved: [] };
     return { same: [], edited: ids(named.filter(({ task }) => lines.some((line) => isLine(line, task.title)))), moved: [] };

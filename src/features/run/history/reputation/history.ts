@@ -2,6 +2,7 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../../core/kernel/index.ts';
 import { isOutage, attemptVerdict } from '../core/attempt-verdict.ts';
+import { parseLandingKeys } from '../../../../shared/workspace/repository/landing.ts';
 import { commitMessage } from '../../delivery/core/commit-message.ts';
 import type { RunView } from '../../types.ts';
 import { definitionHash, isCapability } from './card.ts';
@@ -152,7 +153,7 @@ function describeLanding(
   const needed = task.spec.needs.flatMap((need) => landings.get(need) ?? []);
   return {
     commit: task.commit ?? '',
-    key: `${run.spec.run} ${/^Skein-Task: (.*)$/m.exec(message)![1]}`,
+    key: parseLandingKeys(message).at(-1)!,
     subject: message.split('\n', 1)[0]!,
     since: attempt.startedAt,
     shares: taskShares(

@@ -44,7 +44,6 @@ export async function watchCommand(flags: Parsed, surface: Surface): Promise<Exi
     fleets.push(fleet);
   }
   for (const name of removeTokens(process.env)) log({ kind: 'warning', detail: `agents do not get ${name}: it holds the token` });
-  if (flags.on('no-sandbox')) log({ kind: 'warning', detail: "without a sandbox, agents can read the forge's token" });
   return runFleets(fleets, settings, flags, surface);
 }
 
@@ -89,19 +88,14 @@ async function createWatchFleet(
       const resolved = configure(file);
       const { request } = resolved.run;
       // Prepare a placeholder ticket, so that a problem that would fail every ticket is reported once.
-      const { spec } = unwrap(await runs.prepare({ ...request, ...(base && { base }), tasks: [{ title: 'A ticket' }] }));
-      if (first.clients.length > 0 && spec.sandbox !== 'full' && request.sandbox) {
-        throw new ProblemError({
-          kind: 'policy',
-          what: 'without the full sandbox, agents could read the token',
-          next: 'skein doctor; or accept that with --no-sandbox',
-        });
-      }
+      const { spec, refusal } = unwrap(await runs.prepare({ ...request, ...(base && { base }), tasks: [{ title: 'A ticket' }] }));
+      if (refusal !== undefined) throw new ProblemError(refusal);
       if (base === undefined) costNotes(spec).forEach(onWarning);
       return resolved;
     },
   });
   first.warnings.forEach(onWarning);
+  if (local.run.request.sandbox === false) onWarning("without a sandbox, agents can read the forge's token");
   void started.promise.then(() => reportStartChanges(home, accepted, settings.current, logSettings));
 
   let reload: () => void;

@@ -29,7 +29,7 @@ import { AGENTS_MAX } from '../../help/mesh-flags.ts';
 import { checkFlags } from '../member-flags.ts';
 import { parseOnCallHours } from '../on-call.ts';
 import { sendSentence } from '../sentence.ts';
-import { emit, type ExitCode, streamStyle, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { emit, type ExitCode, skeinFile, streamStyle, type Surface, wantsJson } from '../../../shared/surface.ts';
 
 const ACTIONS = [
   'status',
@@ -319,6 +319,9 @@ async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const settings = unwrap(resolveSettings(flags, surface.env, {}));
   unwrap(checkLimitTargets(flags, Object.keys(programs)));
   const { agentsMax, costMax, allowances } = settings;
+  const isSandboxOff =
+    flags.on('no-sandbox') ||
+    (Object.keys(programs).length > 0 && unwrap(await skeinFile(projectRoot)).sandbox?.enabled === false);
   const alreadyRunning = {
     kind: 'refused',
     what: 'a mesh is already running here',
@@ -345,6 +348,7 @@ async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
       work: /[./\\]/.test(work) ? path(surface.cwd, work) : work,
       home: join(projectRoot, '.skein'),
       programs,
+      sandbox: !isSandboxOff,
       limits: { agentsMax: agentsMax.value, costMax: costMax.value, allowances },
       // `place` is the working directory of the agents' programs. `tell` is a shell command that notifies a person of a question.
       place: surface.cwd,

@@ -59,7 +59,6 @@ function checkOptions(flags: Parsed): CheckOptions {
     evidence: flags.text('evidence'),
     passEnv: flags.all('pass-env'),
     access: { read: flags.all('sandbox-read'), files: flags.all('sandbox-file'), services: flags.all('sandbox-service') },
-    sandbox: !flags.on('no-sandbox'),
     rerun: flags.on('rerun'),
   };
   return Object.fromEntries(Object.entries(given).filter(([, value]) => value !== null));

@@ -78,13 +78,14 @@ async function tryJobs(site: InitSite, path: string, mayAsk: boolean): Promise<R
 
   const document = initDocument(path, true, await readFile(path, 'utf8'));
   if (!tried.ok) {
-    const { kind, what, details } = tried.problem;
+    const { kind, what, details, next } = tried.problem;
     const lines = [
       `The jobs were not tried: ${what}`,
       ...details.map((line) => `  ${line}`),
+      ...(next === '' ? [] : [`Next: ${next}`]),
       'skein run tries them before it starts an agent.',
     ].map(clean);
-    const problem = { what, details };
+    const problem = { what, details: next === '' ? details : [...details, next] };
     return { document: { ...document, problem }, text: () => (mayAsk ? lines : [wrote, ...lines]), exit: EXIT[kind] };
   }
 

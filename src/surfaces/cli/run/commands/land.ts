@@ -20,6 +20,7 @@ export async function landCommand(flags: Parsed, surface: Surface): Promise<Repl
   const { run, ids } = await tasksToDeliver(runs, flags, surface);
   const dryRun = flags.on('dry-run');
   const expectedPlan = flags.text('plan');
+  const message = flags.text('message');
   const by = surface.env['SKEIN_ON_BEHALF_OF'] ?? '';
   // Without arguments it takes the newest run, which is not all that is ready.
   const { waiting } = flags.words.length === 0 ? await listTasks(runs) : { waiting: [] };
@@ -28,6 +29,7 @@ export async function landCommand(flags: Parsed, surface: Surface): Promise<Repl
   const landed = await runs.land(run, ids, {
     ...(await conflictResolutionOptions(flags, surface, runs.repository)),
     hooks: !flags.on('no-verify'),
+    ...(message === null ? {} : { message }),
     ...(dryRun ? { dryRun } : {}),
     ...(expectedPlan === null ? {} : { plan: expectedPlan }),
     ...(by === '' ? {} : { by }),

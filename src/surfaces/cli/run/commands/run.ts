@@ -18,6 +18,7 @@ export async function runCommand(flags: Parsed, surface: Surface): Promise<ExitC
   const missingAgent = missingAgentProblem(prepared, flags);
   if (missingAgent !== null) return failWithEstimate(ready.value, missingAgent, surface, json);
 
+  if (prepared.refusal !== undefined) throw new ProblemError(prepared.refusal);
   if ((flags.text('plan') ?? planId(prepared)) !== planId(prepared)) {
     throw new ProblemError({
       kind: 'refused',
@@ -28,7 +29,11 @@ export async function runCommand(flags: Parsed, surface: Surface): Promise<ExitC
 
   const display = createRunDisplay(surface, json);
   display.plan(prepared);
-  const request = { by: surface.env['SKEIN_ON_BEHALF_OF'], id: flags.text('id') ?? undefined };
+  const request = {
+    by: surface.env['SKEIN_ON_BEHALF_OF'],
+    id: flags.text('id') ?? undefined,
+    ...(flags.on('no-verify') && { hooks: false }),
+  };
   const live = unwrap(await runs.start(prepared, { record: flags.on('record'), listen: flags.number('listen'), ...request }));
   const { agentsFound, notes } = prepared;
   return superviseRun(live, display, surface, { fleet: runs, json, failOnOpen: settings.failOnOpen, agentsFound, notes });

@@ -1,0 +1,46 @@
+/** Decides whether a stored run may start further agents and checks on this machine. */
+import type { work } from '../../core/contracts/index.ts';
+import { skeinFile } from '../../features/run/config/read.ts';
+import { SANDBOX_WAIVER, sandboxProblem } from '../../platform/required-sandbox.ts';
+import type { Problem } from '../../platform/types.ts';
+import { detectSandbox } from '../../runtime/embedded/supervisor/sandbox.ts';
+import type { Site } from './run-records.ts';
+
+type StoredSpec = work.RunRecord['spec'];
+
+/** Returns why not, or null if it may. A run keeps its sandbox, because its jobs were chosen for it and its ledger names it. */
+export async function storedSandboxProblem(site: Site, spec: StoredSpec): Promise<Problem | null> {
+  if (spec.sandbox === 'full') {
+    const exception = hasJobs(spec) ? 'a new run' : 'a new run or skein land';
+    return sandboxProblem('full', `run ${spec.run} was planned for it, so only ${exception} can do without, with --no-sandbox`);
+  }
+  if (spec.sandboxWaived === true || (await isSandboxWaived(site))) return null;
+  // Releases up to 0.7.0 did not record the reason. On a machine that has the full sandbox, they gave it up only for the flag.
+  if (spec.sandbox === 'none' && (await detectSandbox()).mode === 'full') return null;
+  return {
+    kind: 'missing',
+    what: `an earlier release started run ${spec.run} without the full sandbox, so its agents and checks could read and change your files`,
+    details: [],
+    next: `to continue it that way, ${SANDBOX_WAIVER}`,
+  };
+}
+
+/**
+ * Returns the spec with which `skein land` checks a run's finished work. That is no session of the run, so the user may do without
+ * a sandbox that the machine has lost. The steps of CI's jobs are the exception: they assume a disposable machine.
+ */
+export async function specForLanding(site: Site, spec: StoredSpec): Promise<StoredSpec> {
+  if (spec.sandbox !== 'full' || hasJobs(spec) || !(await isSandboxWaived(site))) return spec;
+  return (await detectSandbox()).mode === 'full' ? spec : { ...spec, sandbox: 'none', sandboxWaived: true };
+}
+
+function hasJobs({ checks }: StoredSpec): boolean {
+  return checks.some(({ step, job }) => step !== undefined || job !== undefined);
+}
+
+/** Reads the user's own working tree, never a commit of the run. */
+async function isSandboxWaived({ repository, sandbox }: Site): Promise<boolean> {
+  if (sandbox !== undefined) return !sandbox;
+  const file = await skeinFile(repository);
+  return file.ok && file.value.sandbox?.enabled === false;
+}
