@@ -2,13 +2,15 @@
  * `npm run start:cost`: the prompt tokens that a model server processes for each of five tasks, with and without the shared prefix.
  * Arguments go to `skein run`: `npm run start:cost -- --no-sandbox`.
  */
-import { sandboxFlags } from '../sandbox.ts';
+import { hasFullSandbox } from 'skein/runs';
 import { CHARS_PER_TOKEN, createEstimator } from './estimate.ts';
 import { hasLlamaServer, type LlamaServer, withLlamaServer } from './llama-server.ts';
 import { writePicture } from './picture.ts';
 import { type ChatRequest, recordRun, withoutSharing } from './record-run.ts';
 import { FILES, scriptedTasks, withQuickCheck } from './workload.ts';
 
+// The agents are the demo's own scripts, so they may run unconfined on a machine without the sandbox.
+const sandboxFlags = (await hasFullSandbox()) ? [] : ['--no-sandbox'];
 const TASKS = 5;
 const FILE_STRIDE = 37; // spreads the tasks over the repository
 const isMeasured = hasLlamaServer();
@@ -20,7 +22,7 @@ Running the tasks, and recording the agent's requests...`);
 
 let draws = 0;
 const tasks = scriptedTasks((limit) => (++draws * FILE_STRIDE) % limit, TASKS).map(withQuickCheck);
-const attempts = await recordRun(tasks, {}, [...sandboxFlags(), ...process.argv.slice(2)]);
+const attempts = await recordRun(tasks, {}, [...sandboxFlags, ...process.argv.slice(2)]);
 
 console.log(
   isMeasured

@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { main, processSurface, type Terminal } from 'skein/cli';
 import { blockOf, blocksOf } from '../../test/manual/examples.ts';
 import { temporaryDirectory } from '../../test/support/temporary.ts';
+import { hasFullSandbox } from 'skein/runs';
 import { makeDemonstration } from './repository.ts';
 import { INTEROP } from '../../test/seeds.ts';
 
@@ -86,7 +87,7 @@ if (INTEROP) {
       const stdout: Terminal = { write: (chunk) => void (text += chunk), isTTY: false, columns: 80, rows: 24, colors: 1 };
       const surface = { ...processSurface(), cwd: top, stdout, stderr: { ...stdout, write: () => {} } };
       const goal = ['--goal', 'types', '--agent', 'saboteur', '--agent', 'cheater', '--max-attempts', '1'];
-      code = await main(['run', 'tasks.md', ...goal], surface);
+      code = await main(['run', 'tasks.md', ...goal, ...((await hasFullSandbox()) ? [] : ['--no-sandbox'])], surface);
       summary = JSON.parse(text) as Summary;
     }, 600_000);
     afterAll(() => rmSync(top, { recursive: true, force: true }));

@@ -8,9 +8,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { sandboxFlags } from '../sandbox.ts';
+import { hasFullSandbox } from 'skein/runs';
 import { makeDemonstration } from './repository.ts';
 
+// The agents are the demo's own scripts, so they may run unconfined on a machine without the sandbox.
+const sandboxFlags = (await hasFullSandbox()) ? [] : ['--no-sandbox'];
 const bin = fileURLToPath(import.meta.resolve('skein/bin'));
 const top = makeDemonstration('kill-tasks.md');
 const agents = ['editor', 'saboteur', 'cheater'].flatMap((name) => ['--agent', name]);
@@ -21,7 +23,7 @@ say(
   `starting a run with scripted agents in ${top}\nfour tasks can pass; one breaks tests (headers) and one skips a test (streams)`,
 );
 say('Notice that the resumed run commits only what the killed one had not.\n');
-const run = spawn(process.execPath, skein('run', 'tasks.md', ...agents, '--max-attempts', '2', ...sandboxFlags()), {
+const run = spawn(process.execPath, skein('run', 'tasks.md', ...agents, '--max-attempts', '2', ...sandboxFlags), {
   cwd: top,
   stdio: ['ignore', 'ignore', 'pipe'],
 });

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { main, processSurface, type Terminal } from 'skein/cli';
-import { sandboxFlags } from '../sandbox.ts';
+import { hasFullSandbox } from 'skein/runs';
 import { makeDemonstration } from './repository.ts';
 
 /** The fields of `schema/run-summary.v1.json` that the demo checks. */
@@ -21,6 +21,8 @@ interface Summary {
 
 type Tasks = NonNullable<Summary['tasks']>;
 
+// The agents are the demo's own scripts, so they may run unconfined on a machine without the sandbox.
+const sandboxFlags = (await hasFullSandbox()) ? [] : ['--no-sandbox'];
 const top = makeDemonstration('tasks.md');
 const surface = { ...processSurface(), cwd: top };
 const piped: Terminal = { write: () => {}, isTTY: false, columns: 80, rows: 24, colors: 1 };
@@ -61,7 +63,18 @@ models, and the first fix for each bug is flawed on purpose. Notice that the che
 what is committed, whatever an agent claims. Repository: ${top}`);
 
 const fixes = { timeout: 'reproduced, sent-back, landed, confirmed', query: 'reproduced, refused, landed, confirmed' };
-await skein('run', 'tasks.md', '--agent', 'alpha', '--agent', 'beta', '--reproduce', 'tester', ...sandboxFlags(), ...process.argv.slice(2));
+await skein(
+  'run',
+  'tasks.md',
+  '--agent',
+  'alpha',
+  '--agent',
+  'beta',
+  '--reproduce',
+  'tester',
+  ...sandboxFlags,
+  ...process.argv.slice(2),
+);
 assert.deepEqual(outcomes(await recordedTasks()), { ...fixes, ci: 'nothing, held' });
 assert.equal(await skein('review', '1', 'ci'), 0);
 assert.equal(await skein('approve', '1', 'ci'), 0);

@@ -7,8 +7,8 @@ import { mkdtempSync, realpathSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type CommitCheck, type TicketStatus, watchFleet } from 'skein/fleet';
+import { hasFullSandbox } from 'skein/runs';
 import { git, LocalForge } from './local-forge.ts';
-import { hasFullSandbox } from '../sandbox.ts';
 
 const top = realpathSync(mkdtempSync(join(tmpdir(), 'skein-watch-')));
 const bare = join(top, 'shop.git');
@@ -18,7 +18,8 @@ const node = quoted(process.execPath);
 const settings = {
   checks: [{ name: 'syntax', kind: 'build', command: `for file in *.js; do ${node} --check "$file" || exit 1; done` }],
   agents: { scripted: { command: `${node} ${quoted(join(import.meta.dirname, 'agent.ts'))} {prompt}`, price: 0.1 } },
-  sandbox: { enabled: hasFullSandbox() },
+  // The agent is the demo's own script, so it may run unconfined on a machine without the sandbox.
+  sandbox: { enabled: await hasFullSandbox() },
 };
 git(top, 'init', '--bare', '-b', 'main', bare);
 git(top, 'init', '-b', 'main', clone);

@@ -2,6 +2,7 @@
 
 // # Runs
 export { openRuns } from '../operations/repo/open.ts';
+export { hasFullSandbox } from '../platform/required-sandbox.ts';
 export type { Runs } from '../operations/repo/types.ts';
 export type { Outcome, Problem } from '../platform/types.ts';
 export type { RunRequest, AgentChoice, CheckChoice } from '../features/run/types.ts';

@@ -93,4 +93,4 @@ export type { followProxyVariables } from './proxy.ts';
 export type { limitOldGeneration, limitYoungGeneration } from './heap-growth.ts';
 export type { ActorAsker, actorAsker, Askable, Asker, askHostActor, AsyncHandlers, dispatchRequest } from './ask.ts';
 export { inEmptyContext } from './empty-context.ts';
-export { SANDBOX_WAIVER, sandboxProblem } from './required-sandbox.ts';
+export { hasFullSandbox, SANDBOX_WAIVER, sandboxProblem } from './required-sandbox.ts';

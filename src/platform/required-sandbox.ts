@@ -24,3 +24,13 @@ export async function sandboxProblem(
     next: `${sandboxRemedy(why)}; ${alternative}`,
   };
 }
+
+/**
+ * Whether this machine has the full sandbox, without which agents and checks start only if it is turned off.
+ *
+ * @example
+ * if (!(await hasFullSandbox())) console.log('skein doctor prints the remedy');
+ */
+export async function hasFullSandbox(): Promise<boolean> {
+  return (await detectSandbox()).mode === 'full';
+}

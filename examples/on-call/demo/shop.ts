@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { hasFullSandbox } from '../../sandbox.ts';
+import { hasFullSandbox } from 'skein/runs';
 
 export interface ModelRequest {
   readonly kind: 'diagnosis' | 'coding';
@@ -39,6 +39,9 @@ export function git(directory: string, ...args: string[]): string {
   return execFileSync('git', [...identity, ...args], { cwd: directory, env, encoding: 'utf8', stdio: 'pipe' }).trim();
 }
 
+// The agent is the demo's own script, so it may run unconfined on a machine without the sandbox.
+const isSandboxed = await hasFullSandbox();
+
 /** Returns the path of the bare repository. */
 export function createShop(directory: string, modelUrl: string): string {
   const draft = join(directory, 'draft');
@@ -46,7 +49,7 @@ export function createShop(directory: string, modelUrl: string): string {
   const settings = JSON.stringify({
     checks: [{ name: 'test', command: `node --test` }],
     agents: { scripted: { command: `node agent.js ${modelUrl} {prompt}`, price: 1 } },
-    sandbox: { enabled: hasFullSandbox() },
+    sandbox: { enabled: isSandboxed },
   });
   git(directory, 'init', '-b', 'main', draft);
   for (const [name, content] of Object.entries({ ...FILES, 'skein.yaml': settings })) writeFileSync(join(draft, name), content);

@@ -1,9 +1,8 @@
 /** Decides whether a stored run may start further agents and checks on this machine. */
 import type { work } from '../../core/contracts/index.ts';
 import { skeinFile } from '../../features/run/config/read.ts';
-import { SANDBOX_WAIVER, sandboxProblem } from '../../platform/required-sandbox.ts';
+import { hasFullSandbox, SANDBOX_WAIVER, sandboxProblem } from '../../platform/required-sandbox.ts';
 import type { Problem } from '../../platform/types.ts';
-import { detectSandbox } from '../../runtime/embedded/supervisor/sandbox.ts';
 import type { Site } from './run-records.ts';
 
 type StoredSpec = work.RunRecord['spec'];
@@ -16,7 +15,7 @@ export async function storedSandboxProblem(site: Site, spec: StoredSpec): Promis
   }
   if (spec.sandboxWaived === true || (await isSandboxWaived(site))) return null;
   // Releases up to 0.7.0 did not record the reason. On a machine that has the full sandbox, they gave it up only for the flag.
-  if (spec.sandbox === 'none' && (await detectSandbox()).mode === 'full') return null;
+  if (spec.sandbox === 'none' && (await hasFullSandbox())) return null;
   return {
     kind: 'missing',
     what: `an earlier release started run ${spec.run} without the full sandbox, so its agents and checks could read and change your files`,
@@ -31,7 +30,7 @@ export async function storedSandboxProblem(site: Site, spec: StoredSpec): Promis
  */
 export async function specForLanding(site: Site, spec: StoredSpec): Promise<StoredSpec> {
   if (spec.sandbox !== 'full' || hasJobs(spec) || !(await isSandboxWaived(site))) return spec;
-  return (await detectSandbox()).mode === 'full' ? spec : { ...spec, sandbox: 'none', sandboxWaived: true };
+  return (await hasFullSandbox()) ? spec : { ...spec, sandbox: 'none', sandboxWaived: true };
 }
 
 function hasJobs({ checks }: StoredSpec): boolean {

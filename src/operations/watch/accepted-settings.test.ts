@@ -27,6 +27,7 @@ it.for([
   ['agents.coder.pass-env', { agents: { coder: { command: 'code', price: 1, 'pass-env': ['SECRET'] } } }],
   ['agents.claude.command', { agents: { ...ACCEPTED.agents, claude: { command: 'other' } } }],
   ['reproduce', { reproduce: 'sh:other' }],
+  ['sandbox.enabled', { sandbox: { read: ['~/.aws'], enabled: false } }],
   ['sandbox.read', { sandbox: { read: ['~/.aws', '~/.ssh'] } }],
   ['limits.cost', { limits: { ...ACCEPTED.limits, cost: 2.01 } }],
   ['limits.cost', { limits: { run: { memory: '4G' } } }],

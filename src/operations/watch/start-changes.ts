@@ -52,7 +52,7 @@ async function readLastStart(path: string): Promise<Listed | null> {
 }
 
 /** Agents and prices come only from the operator's file. The rest may also come from flags or the base branch. */
-function listSettings({ agents = {}, prices }: SkeinFile, { run: { request }, turn, fleet }: WatchSettings): Listed {
+function listSettings({ agents = {}, prices, sandbox }: SkeinFile, { run: { request }, turn, fleet }: WatchSettings): Listed {
   const { allowances, reproduce } = request;
   const chosen = ({ name, spec }: (typeof request.agents)[number]): string => (Object.hasOwn(agents, name) ? name : spec);
   const inDollars = (limits?: { readonly cost?: number }): object => ({ ...limits, cost: limits?.cost && limits.cost / 1e6 });
@@ -66,7 +66,7 @@ function listSettings({ agents = {}, prices }: SkeinFile, { run: { request }, tu
     setup: request.setup,
     checks: request.checks?.map(({ command }) => command),
     regenerate: request.regenerate?.command,
-    sandbox: request.access,
+    sandbox: { ...request.access, enabled: sandbox?.enabled },
     limits: {
       cost: turn.maxCostUsd,
       'cost-day': fleet.dailyBudgetUsd,

@@ -604,6 +604,10 @@ export const PlanDocument = Type.Object(
     seed: Text,
     versions: Versions,
     sandbox: Sandbox,
+    refusal: described(
+      'Why `skein run` would not start this plan: the machine lacks that sandbox.',
+      Type.Optional(Type.Object({ what: Text, details: Type.Array(Text), next: Text }, closed)),
+    ),
     swarm: Type.Object({ worth: Type.Boolean(), why: Text }, closed),
     agentsAtOnce: described('Planned number of concurrent agents.', Count),
     makespanMs: described('Estimated duration.', Count),

@@ -315,6 +315,9 @@ export function planDocument(prepared: Prepared, repository: string, versions: R
     seed: spec.planHash,
     versions,
     sandbox: spec.sandbox,
+    ...(prepared.refusal && {
+      refusal: { what: prepared.refusal.what, details: [...prepared.refusal.details], next: prepared.refusal.next },
+    }),
     swarm: { ...plan.swarm },
     agentsAtOnce: plan.agentsAtOnce,
     makespanMs: Math.round(plan.makespanMs),

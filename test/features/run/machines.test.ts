@@ -178,7 +178,7 @@ describe.skipIf(!canBeNobody)('with a read-only HOME (needs root)', () => {
 
   it('a run and a check work, and doctor names the directory', () => {
     const top = project();
-    expect(asNobody(top, [...RUN, EDIT], { SKEIN_SANDBOX_BACKEND: 'none' })).toMatchObject({ code: 0 });
+    expect(asNobody(top, [...RUN, EDIT, '--no-sandbox'])).toMatchObject({ code: 0 });
     writeFileSync(join(top, 'a.txt'), 'mine\n');
     expect(asNobody(top, ['check'])).toMatchObject({ code: 0 });
     expect(asNobody(top, ['doctor']).out).toContain('/usr/share is read-only');

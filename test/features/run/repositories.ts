@@ -3,8 +3,12 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type Fleet, openFleet, type RunRequest, type RunView } from 'skein';
+import { hasFullSandbox } from 'skein/runs';
 import { atFileEnd } from '../../leavings.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
+
+/** The tests' agents are their own scripts, so a machine without the sandbox runs them unconfined. */
+export const HAS_FULL_SANDBOX = await hasFullSandbox();
 
 let cache: string | null = null;
 /** For a file whose runs are made side by side: where the cache is, is said by one variable for the whole process. */
@@ -68,7 +72,7 @@ export function request(cwd: string, over: Partial<RunRequest> = {}): RunRequest
     wallTimeMs: 60_000,
     costMax: null,
     passEnv: [],
-    sandbox: true,
+    sandbox: HAS_FULL_SANDBOX,
     goals: [],
     mutants: false,
     packs: [],

@@ -9,8 +9,10 @@ import { main, processSurface } from '../../../src/surfaces/cli/index.ts';
 import { SCHEMAS, type Surface } from '../../../src/surfaces/shared/index.ts';
 import { SqliteStore } from '../../../src/runtime/embedded/index.ts';
 import type { DoctorDocument } from '../../../src/surfaces/shared/schema.ts';
-import { CALCULATOR, repository } from '../../features/run/repositories.ts';
+import { CALCULATOR, HAS_FULL_SANDBOX, repository } from '../../features/run/repositories.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
+
+const PROJECT = { ...CALCULATOR, 'skein.yaml': `sandbox: { enabled: ${HAS_FULL_SANDBOX} }\n` };
 
 /** Piped, with a person at stderr: the document and the page at once. */
 async function doctor(cwd: string): Promise<{ code: number; document: DoctorDocument; page: string }> {
@@ -33,7 +35,7 @@ async function doctor(cwd: string): Promise<{ code: number; document: DoctorDocu
 const about = ({ findings }: DoctorDocument, name: string) => findings.find((one) => one.about === name);
 
 test('changes nothing in a healthy repository, and does not create .skein', async () => {
-  const top = repository('doctor', CALCULATOR);
+  const top = repository('doctor', PROJECT);
   const { code, document, page } = await doctor(top);
   expect(code).toBe(0);
   expect(document.fit).toBe(true);
@@ -44,7 +46,7 @@ test('changes nothing in a healthy repository, and does not create .skein', asyn
 });
 
 test('reports damaged, newer, halted or waiting state with the next step', async () => {
-  const top = repository('doctor-ill', CALCULATOR);
+  const top = repository('doctor-ill', PROJECT);
   const home = join(top, '.skein');
   for (const run of ['3', '4']) mkdirSync(join(home, 'runs', run), { recursive: true });
   writeFileSync(join(home, 'runs', '3', 'store.db'), 'no database at all'.repeat(100));

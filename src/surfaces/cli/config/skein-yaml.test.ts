@@ -80,7 +80,7 @@ describe('the published schema and the parser', () => {
       run: amounts,
       each: amounts,
     }),
-    policies: some({ 'fail-on': text, sandbox: text }),
+    policies: some({ 'fail-on': text }),
   });
 
   test('accept and refuse the same files', () => {
@@ -193,7 +193,7 @@ describe('the file that skein init writes', () => {
               checksMax: null,
               costMax: null,
               sandbox: true,
-              sandboxRequired: false,
+              hasFileSettings: true,
             },
           });
           expect(settings.value.failOnOpen).toBe(false);
@@ -210,7 +210,7 @@ describe('the file that skein init writes', () => {
     if (!file.ok) throw new Error(`${file.problem.details.join('; ')}\n${text}`);
     expect(Object.keys(file.value)).toEqual(['reproduce', 'reviewer', 'checks', 'setup', 'agents', 'limits', 'policies']);
     expect(file.value).toMatchObject({
-      policies: { 'fail-on': 'open', sandbox: 'full' },
+      policies: { 'fail-on': 'open' },
       agents: { careful: { preset: 'claude' } },
     });
   });
