@@ -1,4 +1,5 @@
 /** Chooses how a run words its commits, and tries the repository's message hooks with them before any agent is paid. */
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
 import { refuse } from '../../../platform/problem.ts';
@@ -35,7 +36,10 @@ export async function withAcceptedMessages(
 ): Promise<Outcome<work.RunSpec>> {
   const repository = await repositoryAt(io, spec.repository);
   const { directory, names } = await findCommitHooks(io, repository);
-  if (!names.includes('commit-msg')) return { ok: true, value: spec };
+  // Husky installs a stub for every hook. Without a script behind it, the checkout would be made for nothing.
+  const isStub =
+    directory.endsWith('/.husky/_') && existsSync(join(directory, 'h')) && !existsSync(join(directory, '../commit-msg'));
+  if (!names.includes('commit-msg') || isStub) return { ok: true, value: spec };
 
   const { conventionalCommits, ...plain } = spec;
   const other: work.RunSpec = conventionalCommits === true ? plain : { ...plain, conventionalCommits: true };
