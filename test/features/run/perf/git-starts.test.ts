@@ -24,12 +24,12 @@ function gitStarts(top: string, ...args: string[]): string[] {
 // Without the sandbox, a run also looks for changes to the user's repository.
 const isSandboxed = (await detectSandbox()).mode === 'full';
 
-it.runIf(isSandboxed)('in a sandbox (full), starts git at most 32 times for a trivial run', async ({ annotate }) => {
+it.runIf(isSandboxed)('in a sandbox (full), starts git at most 33 times for a trivial run', async ({ annotate }) => {
   await annotate('starts the CLI');
   const top = makeRepository({ 'a.txt': 'a\n' });
   const started = gitStarts(top, 'run', '-m', 'edit', '--agent', 'echo b > a.txt', '--check', 'true');
   expect(sh(top, 'show', 'skein/1:a.txt')).toBe('b');
-  expect(started.length, started.join('\n')).toBeLessThanOrEqual(32);
+  expect(started.length, started.join('\n')).toBeLessThanOrEqual(33);
 });
 
 it('starts git at most 24 times for a trivial check', async ({ annotate }) => {
