@@ -7,7 +7,7 @@ import { expect, it } from 'vitest';
 import { loadedFiles } from '../../tools/bench/loaded-files.ts';
 import { publicEntries } from '../../tools/build/entries.ts';
 import { COMPILED, environment } from '../features/run/process.ts';
-import { repository } from '../features/run/repositories.ts';
+import { HAS_FULL_SANDBOX, repository } from '../features/run/repositories.ts';
 import { BIN } from '../support/cli.ts';
 
 const evaluate = (program, ...flags) =>
@@ -60,8 +60,9 @@ it('loads at most 100 files for each common command', { timeout: 180_000 }, asyn
   writeFileSync(join(top, 'b.txt'), 'b\n');
   const run = ['run', '-m', 'Edit', '--agent', 'echo b > a.txt', '--check', 'true'];
   // The sandbox of macOS is another package, with files of its own.
+  const flags = HAS_FULL_SANDBOX && process.platform !== 'darwin' ? [] : ['--no-sandbox'];
   const env = { ...environment(top), ...COMPILED, ...(process.platform === 'darwin' && { SKEIN_SANDBOX_BACKEND: 'none' }) };
-  for (const args of [run, ['check', '--check', 'true'], ['status'], ['verify']]) {
+  for (const args of [[...run, ...flags], ['check', '--check', 'true', ...flags], ['status'], ['verify']]) {
     expect(loadedFiles([BIN, ...args], top, env).length, args[0]).toBeLessThanOrEqual(100);
   }
 });

@@ -37,9 +37,9 @@ describe.skipIf(!canImitate)('on an imitated Mac', () => {
       touch ~/started-$SKEIN_TASK; until [ -e ~/started-a ] && [ -e ~/started-b ]; do sleep 0.1; done`;
     const read = onMac(
       { ...CALCULATOR, 'limits.json': '{ "a": 1, "b": 1 }\n', 'agent.sh': agent },
-      `skein run -m 'a (id: a)' -m 'b (id: b)' --agent 'sh agent.sh' >../run
+      `skein run -m 'a (id: a)' -m 'b (id: b)' --agent 'sh agent.sh' --no-sandbox >../run
       skein land; cp limits.json ..
-      echo 'export const sum = (a, b) => a - b;' >sum.js; skein check >../check || echo $? >../code`,
+      echo 'export const sum = (a, b) => a - b;' >sum.js; skein check --no-sandbox >../check || echo $? >../code`,
     );
     const { tasks } = JSON.parse(read('run'));
     expect(tasks.map(({ state }) => state)).toEqual(['landed', 'landed']);
@@ -53,7 +53,7 @@ describe.skipIf(!canImitate)('on an imitated Mac', () => {
       echo new >draft.js; git add draft.js; mv draft.js Draft.js`;
     const read = onMac(
       { 'button.js': 'a\n', 'list.js': 'b\n', 'ui/menu.js': 'c\n', 'agent.sh': agent },
-      `skein run -m 'Rename' --agent 'sh agent.sh' --check 'ls | grep -qx -e Button.js -e button.js' --max-attempts 1 >../run
+      `skein run -m 'Rename' --agent 'sh agent.sh' --no-sandbox --check 'ls | grep -qx -e Button.js -e button.js' --max-attempts 1 >../run
       skein land; git ls-files >../tracked; ls >../listed`,
       { CASE_INSENSITIVE: '1' },
     );

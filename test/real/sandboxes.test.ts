@@ -25,12 +25,12 @@ describe.skipIf(!hasRealAgents || !hasBwrap)('real agent programs (needs root an
   it('without namespaces Codex is refused before any request, and the remedy lands the task', async ({ expect }) => {
     await using machine = await isolatedMachine({ files: FILES });
     machine.model.script = inOrder({ run: 'echo new >a.txt' });
-    const refused = await machine.run([...WITHOUT_NAMESPACES, ...RUN, 'codex']);
+    const refused = await machine.run([...WITHOUT_NAMESPACES, ...RUN, 'codex', '--no-sandbox']);
     expect(refused.code).toBe(4);
     expect(machine.model.requests.length).toBe(0);
     const { what, next } = JSON.parse(refused.stdout);
     expect(what).toMatch(/sandbox of Codex does not start: bwrap: /);
-    const landed = await machine.run([...WITHOUT_NAMESPACES, ...RUN, /--agent '(.*)'/.exec(next)![1]!]);
+    const landed = await machine.run([...WITHOUT_NAMESPACES, ...RUN, /--agent '(.*)'/.exec(next)![1]!, '--no-sandbox']);
     expect(landed.code, landed.stdout).toBe(0);
     expect((await machine.run(['git', 'show', 'skein/1:a.txt'])).stdout).toBe('new\n');
   });

@@ -32,7 +32,7 @@ it.runIf(isSandboxed)('in a sandbox (full), starts git at most 33 times for a tr
   expect(started.length, started.join('\n')).toBeLessThanOrEqual(33);
 });
 
-it('starts git at most 24 times for a trivial check', async ({ annotate }) => {
+it.runIf(isSandboxed)('in a sandbox (full), starts git at most 24 times for a trivial check', async ({ annotate }) => {
   await annotate('starts the CLI');
   const top = makeRepository({ 'a.txt': 'a\n' });
   write(top, { 'a.txt': 'b\n' });

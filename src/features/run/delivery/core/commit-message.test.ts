@@ -34,8 +34,8 @@ it.each([
   ['feat({id}): {title}', 'feat(colour): give a project a colour'],
   ['{title}\n\nRefs: {id}', 'chore: give a project a colour'],
   ['[{id}] {title}', '[colour] Give a project a colour'],
-])('adapts the title to its place in the template %j', (commitMessage, expected) => {
-  expect(subject(message({}, { commitMessage, conventionalCommits: true }))).toBe(expected);
+])('adapts the title to its place in the template %j', (template, expected) => {
+  expect(subject(message({}, { commitMessage: template, conventionalCommits: true }))).toBe(expected);
 });
 
 it('leaves the title as it was typed where commits are not conventional', () => {
@@ -64,10 +64,10 @@ it('keeps the label of a shortened completion', () => {
 it('writes no line over 100 characters, loses no word of the text, and stays recognisable', () => {
   const word = fc.oneof(fc.stringMatching(/^[a-z/.]{1,130}$/), fc.constantFrom('Skein-Task:', '🎨'.repeat(60), '(x)'));
   const words = (maxLength) => fc.array(word, { minLength: 1, maxLength }).map((all) => all.join(' '));
-  const verdicts = fc.array(fc.record({ check: words(3), status: fc.constantFrom('green', 'red', 'timed-out', 'unavailable') }));
-  const id = fc.stringMatching(/^[a-z]([a-z/.\\]{0,90} ?[a-z]{1,8}){0,2}$/, { size: 'max' });
+  const results = fc.array(fc.record({ check: words(3), status: fc.constantFrom('green', 'red', 'timed-out', 'unavailable') }));
+  const ids = fc.stringMatching(/^[a-z]([a-z/.\\]{0,90} ?[a-z]{1,8}){0,2}$/, { size: 'max' });
   fc.assert(
-    fc.property(id, words(5), words(20), verdicts, fc.nat(20), (id, title, text, verdicts, later) => {
+    fc.property(ids, words(5), words(20), results, fc.nat(20), (id, title, text, verdicts, later) => {
       const attempt = { agent: title, editedBy: text, approval: { by: text } };
       const written = message({ id, title: `x ${title}`, text }, {}, { verdicts, later, verifiedBy: [text] }, attempt);
       expect(longest(written)).toBeLessThanOrEqual(100);
