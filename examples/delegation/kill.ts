@@ -8,8 +8,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
+import { hasFullSandbox } from 'skein/runs';
 import { makeDemonstration } from './repository.ts';
 
+// The agents are the demo's own scripts, so they may run unconfined on a machine without the sandbox.
+const sandboxFlags = (await hasFullSandbox()) ? [] : ['--no-sandbox'];
 const bin = fileURLToPath(import.meta.resolve('skein/bin'));
 const top = makeDemonstration('kill-tasks.md');
 const agents = ['editor', 'saboteur', 'cheater'].flatMap((name) => ['--agent', name]);
@@ -20,7 +23,7 @@ say(
   `starting a run with scripted agents in ${top}\nfour tasks can pass; one breaks tests (headers) and one skips a test (streams)`,
 );
 say('Notice that the resumed run commits only what the killed one had not.\n');
-const run = spawn(process.execPath, skein('run', 'tasks.md', ...agents, '--max-attempts', '2'), {
+const run = spawn(process.execPath, skein('run', 'tasks.md', ...agents, '--max-attempts', '2', ...sandboxFlags), {
   cwd: top,
   stdio: ['ignore', 'ignore', 'pipe'],
 });

@@ -86,7 +86,7 @@ export { connectSupervisor, privateSocketPath, type SupervisorClient } from './s
 export { cleanUp as cleanWardenRecord } from './supervisor/record.ts';
 export { localPorts, localPortsOfVariables } from './supervisor/network/local-addresses.ts';
 export { detectSandbox, hasOwnLoopback, outboundLimit, sandboxed } from './supervisor/sandbox.ts';
-export { namespaceRemedy, readRestrictions } from './supervisor/remedy.ts';
+export { namespaceRemedy, readRestrictions, sandboxRemedy } from './supervisor/remedy.ts';
 export { retryChangedSetup } from './supervisor/setup-retry.ts';
 export { type CommandStream, commandStream, type TwoWayStream } from './command-stream.ts';
 export { formatPrometheus, type MetricSample, Metrics } from './metrics.ts';
