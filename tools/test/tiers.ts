@@ -89,7 +89,7 @@ export const SLOW: readonly string[] = [
   'test/features/run/evidence/{candidates,objections,reproduction,requirements,revisions}.test.ts',
   'test/features/run/goals/goals.test.ts',
   'test/features/run/planned-command.test.ts',
-  'test/features/run/{preview,preview-services}.test.ts',
+  'test/features/run/{preview,preview-processes,preview-services,session}.test.ts',
   'test/features/run/routing/{added-tasks,machines}.test.ts',
   'test/features/shards/shards.test.ts',
   'test/features/simulate/command.test.ts',

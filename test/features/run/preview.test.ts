@@ -86,6 +86,10 @@ describe.skipIf(!canConfine)('in a sandbox (full), a preview', { timeout: 120_00
   it('names a mistake in its settings', async () => {
     configure('preview: { prot: 1 }');
     expect((await project.skein('open', 'title', '--serve')).out).toContain('unknown key \\"prot\\"');
+    configure('preview: { processes: [{ comand: ls }] }');
+    expect((await project.skein('open', 'title', '--serve')).out).toContain('unknown key \\"comand\\"');
+    configure('preview: { command: ls, processes: [{ command: ls }] }');
+    expect((await project.skein('open', 'title', '--serve')).out).toContain('has processes, and also a command');
     configure('preview: { command: ls, directory: .. }');
     expect((await project.skein('open', 'title', '--serve')).out).toContain('the change has no directory ..');
   });
@@ -129,7 +133,7 @@ describe('without a sandbox, a preview', { timeout: 120_000 }, () => {
     expect(output.err).toContain('the run has no sandbox');
     expect(output.err).toContain('`echo migrated >>title.txt` is not run');
     // Beside a manage.py, the application is told that it is localhost.
-    expect(JSON.parse((await visit(url, '/facts')).body).headers.host).toBe(`localhost:${new URL(url).port}`);
+    expect(JSON.parse((await visit(url, '/facts')).body).headers.host).toMatch(/^localhost:\d+$/);
     expect((await visit(url, '/away')).headers.location).toBe(`${url}facts`);
     child.kill('SIGKILL');
     await expect.poll(project.processes).toEqual([]);

@@ -87,11 +87,19 @@ const ServiceEntry = Type.Object(
   },
   closed,
 );
+const PreviewProcessKeys = {
+  command: option('Shell command that serves the application on `$PORT`. Default: detected.', Line),
+  directory: option('Its working directory, relative to the repository. Default: the top, or where it is detected.', Line),
+  port: option('The port on which it listens. Default: a free one, in `$PORT`.', Type.Integer({ minimum: 1, maximum: 65_535 })),
+};
+const PreviewProcess = Type.Object(PreviewProcessKeys, closed);
 const PreviewEntry = Type.Object(
   {
-    command: option('Shell command that serves the application on `$PORT`. Default: detected.', Line),
-    directory: option('Its working directory, relative to the repository. Default: the top, or where it is detected.', Line),
-    port: option('The port on which it listens. Default: a free one, in `$PORT`.', Type.Integer({ minimum: 1, maximum: 65_535 })),
+    ...PreviewProcessKeys,
+    processes: option(
+      'Several processes, each with its own `command`, `directory` and `port`. The first serves the page. Default: detected.',
+      Type.Array(PreviewProcess, { minItems: 1, maxItems: 16 }),
+    ),
     'idle-minutes': option('Minutes without a request after which the preview stops. Default: 30.', Minutes),
   },
   closed,
@@ -624,6 +632,9 @@ function findProblems(value: unknown): Finding[] {
 
   if (isRecord(value.preview)) {
     reportUnknownKeys(value.preview, ['preview'], Object.keys(PreviewEntry.properties));
+    for (const [index, each] of (Array.isArray(value.preview.processes) ? value.preview.processes : []).entries()) {
+      reportUnknownKeys(each, ['preview', 'processes', String(index)], Object.keys(PreviewProcessKeys));
+    }
     for (const error of validatorLibrary().Errors(PreviewEntry, value.preview)[1]) {
       addSchemaError(['preview'], PreviewEntry, error);
     }

@@ -1,23 +1,36 @@
-/** Decides what the preview of a task serves: which commit, and with which command. */
+/** Decides what the preview of a task serves: which commit, and with which commands. */
 import { posix } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import { type GitIo, type ReadTree, readTree } from '../../../shared/workspace/index.ts';
+import { gitOk } from '../../../shared/workspace/repository/git.ts';
 import { appliesMigrations, projectJob } from '../checks/io/index.ts';
 import { findTask } from '../delivery/reply-to-task.ts';
 import type { RunView } from '../types.ts';
 import { taskContent } from '../verdict/core/task-content.ts';
-import { detectCommand, detectIn, HOW_TO_SET, type ServerCommand } from './detect-command.ts';
+import { detectIn, HOW_TO_SET, type ServerCommand } from './detect-command.ts';
+import { detectServers, type PreviewProcess, type Step } from './detect-processes.ts';
+import { workspaceBuilds } from './workspace-builds.ts';
 
-/** `preview` in `skein.yaml`. */
-export interface PreviewSettings {
+interface ProcessSettings {
   readonly command?: string;
   readonly directory?: string;
   readonly port?: number;
+}
+
+/** `preview` in `skein.yaml`. */
+export interface PreviewSettings extends ProcessSettings {
+  readonly processes?: readonly ProcessSettings[];
   readonly 'idle-minutes'?: number;
 }
 
-export interface PreviewPlan extends Omit<ServerCommand, 'migrate'> {
+export interface PreviewPlan {
+  /** Builds and migrations, which run in order before the processes. */
+  readonly steps: readonly Step[];
+  /** The first serves the page. */
+  readonly processes: readonly PreviewProcess[];
+  /** The directory whose language environment all of them get. */
+  readonly directory: string;
   readonly spec: RunView['run']['spec'];
   readonly commit: string;
   readonly job: work.CheckJob | undefined;
@@ -28,7 +41,11 @@ export interface PreviewPlan extends Omit<ServerCommand, 'migrate'> {
   readonly isDjango: boolean;
 }
 
+/** A command of the user's has no role. */
+type Server = Omit<ServerCommand, 'role'> & Partial<Pick<ServerCommand, 'role'>>;
+
 const IDLE_MINUTES = 30;
+const PYTHON_MANIFESTS = ['manage.py', 'pyproject.toml', 'requirements.txt'];
 const NO_SANDBOX =
   'the run has no sandbox, so the application can use your files and your network, and may listen on any address';
 
@@ -43,19 +60,31 @@ export async function planPreview(
   const task = findTask(view, taskId);
   const commit = shownCommit(view, task);
   const tree = await readTree(io, repository, commit);
-  const { migrate: detected, ...server } = await findCommand(tree, settings, task.spec.directory ?? '');
+  const changedFiles = async (): Promise<string[]> => {
+    const listing = ['diff-tree', '-r', '-z', '--name-only', '--no-commit-id', commit];
+    return (await gitOk(io, listing, { cwd: repository, asUser: true })).split('\0');
+  };
+  const servers =
+    (await configuredServers(tree, settings)) ?? (await detectServers(tree, task.spec.directory ?? '', await changedFiles()));
+  const processes = asProcesses(servers, settings.port);
+  const detected = servers.flatMap(({ role, directory }) => (role === undefined || role === 'workspaces' ? [] : directory));
+
   const job = projectJob(spec.checks, spec.access);
-  const migrate = job?.before.some(({ command }) => appliesMigrations(command)) === true ? undefined : detected;
+  const isMigrated = job?.before.some(({ command }) => appliesMigrations(command)) === true;
+  const migrations = servers.flatMap(({ migrate, directory }) => (isMigrated || !migrate ? [] : { command: migrate, directory }));
   // The framework's migrations run only where every database that they can reach is the preview's own.
   const isIsolated = spec.sandbox === 'full' && (spec.access?.services.length ?? 0) === 0;
   const notes = spec.sandbox === 'none' ? [NO_SANDBOX] : [];
-  if (migrate !== undefined && !isIsolated) {
-    notes.push(`\`${migrate}\` is not run, because it could reach your own database; to run it, add it to preview in skein.yaml`);
+  for (const { command } of isIsolated ? [] : migrations) {
+    notes.push(`\`${command}\` is not run, because it could reach your own database; to run it, add it to preview in skein.yaml`);
   }
+
+  const has = ({ directory }: Step, file: string): boolean => tree.treeFiles.includes(posix.join(directory, file));
+  const python = processes.find((each) => PYTHON_MANIFESTS.some((file) => has(each, file)));
   return {
-    ...server,
-    command: migrate !== undefined && isIsolated ? `(${migrate}) && ${server.command}` : server.command,
-    port: settings.port ?? server.port,
+    steps: [...(await workspaceBuilds(tree, detected)), ...(isIsolated ? migrations : [])],
+    processes,
+    directory: (python ?? processes[0]!).directory,
     spec,
     commit,
     job: job && withRequiredMigrations(job),
@@ -63,7 +92,7 @@ export async function planPreview(
     idleMinutes: settings['idle-minutes'] ?? IDLE_MINUTES,
     // As for the checks, only dependencies that a person has approved or allowed are downloaded.
     installOnline: task.state === 'landed' && view.tasks.some(({ installOnline }) => installOnline === true),
-    isDjango: tree.treeFiles.includes(posix.join(server.directory, 'manage.py')),
+    isDjango: has(processes[0]!, 'manage.py'),
   };
 }
 
@@ -86,23 +115,54 @@ function shownCommit({ run }: RunView, task: work.TaskRecord): string {
   return commit;
 }
 
-async function findCommand(tree: ReadTree, settings: PreviewSettings, taskDirectory: string): Promise<ServerCommand> {
-  const { command } = settings;
-  if (command === undefined && settings.directory === undefined) return detectCommand(tree, [...new Set([taskDirectory, ''])]);
+/** Several servers take their usual ports, where they expect each other. Of two with the same, the second takes the next. */
+function asProcesses(servers: readonly Server[], pagePort: number | undefined): PreviewProcess[] {
+  const taken = new Set<number | undefined>([pagePort, ...servers.map(({ port }) => port)]);
+  return servers.map(({ command, directory, role, usualPort, port: named }, index) => {
+    let port = (index === 0 ? pagePort : undefined) ?? named;
+    if (port === undefined && usualPort !== undefined && servers.length > 1) {
+      port = usualPort;
+      while (taken.has(port)) port += 1;
+      taken.add(port);
+    }
+    return { command, directory, port, isServer: index === 0 || port !== undefined || role === 'api' };
+  });
+}
 
+/** Returns null if the settings leave the choice to detection. */
+async function configuredServers(tree: ReadTree, settings: PreviewSettings): Promise<Server[] | null> {
+  const { processes, command, directory, port } = settings;
+  if (processes === undefined) return (command ?? directory) === undefined ? null : [await configuredServer(tree, settings)];
+  if ((command ?? directory ?? port) !== undefined) {
+    throw new ProblemError({
+      kind: 'missing',
+      what: 'preview in skein.yaml has processes, and also a command, directory or port of its own',
+      next: 'move that into the list, whose first process serves the page',
+    });
+  }
+  const servers: Server[] = [];
+  for (const each of processes) {
+    const server = await configuredServer(tree, each);
+    servers.push({ ...server, port: each.port ?? server.port });
+  }
+  return servers;
+}
+
+async function configuredServer(tree: ReadTree, settings: ProcessSettings): Promise<Server> {
+  const { command } = settings;
   const directory = posix.join('.', settings.directory ?? '').replace(/^\.\/?$|\/$/, '');
   if (directory !== '' && !tree.treeFiles.some((path) => path.startsWith(`${directory}/`))) {
     throw new ProblemError({
       kind: 'missing',
       what: `the change has no directory ${settings.directory}`,
-      next: 'correct preview.directory in skein.yaml',
+      next: 'correct that directory under preview in skein.yaml',
     });
   }
   const found = command === undefined ? await detectIn(tree, directory) : { command, directory };
   if (found === null) {
     throw new ProblemError({
       kind: 'missing',
-      what: `found no application to preview in ${settings.directory}`,
+      what: `found no application to preview in ${settings.directory ?? 'the top directory'}`,
       next: HOW_TO_SET,
     });
   }

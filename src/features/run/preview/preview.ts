@@ -19,9 +19,11 @@ import { openUnrecordedRun } from '../unrecorded-run.ts';
 import { confiner } from '../workspace/confinement.ts';
 import { PassedSecrets } from '../workspace/passed-secrets.ts';
 import { removeRunDirectories } from '../workspace/unrecorded-run-files.ts';
-import { openInboundRelay } from './inbound-relay.ts';
+import { type InboundRelay, openInboundRelay } from './inbound-relay.ts';
 import { planPreview, type PreviewPlan, type PreviewSettings } from './plan-preview.ts';
-import { openProxy } from './proxy.ts';
+import { SETTLE_MS, startupState } from './ports.ts';
+import { describeStep, processScript } from './process-script.ts';
+import { PreviewProxy } from './proxy.ts';
 
 export interface PreviewSite {
   readonly io: GitIo;
@@ -51,8 +53,9 @@ export type PreviewLog = (text: string) => void;
 const PREVIEWS_MAX = 8;
 const START_MINUTES_MAX = 10;
 const HOURS_MAX = 24;
-/** With `CI=true`, development servers do not exit at the end of their input. */
-const VARIABLES = { CI: 'true', HOST: '127.0.0.1', BROWSER: 'none', PYTHONUNBUFFERED: '1' };
+const PORTS_MAX = 64;
+/** With `CI=true`, development servers do not exit at the end of their input. `fastapi dev` would set `FASTAPI_ENV`. */
+const VARIABLES = { CI: 'true', HOST: '127.0.0.1', BROWSER: 'none', PYTHONUNBUFFERED: '1', FASTAPI_ENV: 'development' };
 
 /** Returns at once, while the preview is still being prepared. @throws ProblemError if it cannot start. */
 export async function startPreview(
@@ -107,7 +110,7 @@ class RunningPreview implements Preview {
     this.#plan = plan;
     this.#log = log;
     this.commit = plan.commit;
-    this.command = plan.command;
+    this.command = plan.processes.map(describeStep).join(', ');
     this.url = this.#ready.promise;
     this.ended = this.#run(name, scopes)
       .catch(async (error: unknown): Promise<PreviewEnding> => {
@@ -164,26 +167,70 @@ class RunningPreview implements Preview {
   }
 
   async #serve(checkout: Checkout, options: RunCheckOptions): Promise<ExecResult> {
-    const { command, directory, port, job, idleMinutes, isDjango } = this.#plan;
-    const relay = await openInboundRelay(checkout.temp, port);
+    const { steps, processes, directory, job, idleMinutes, isDjango, spec } = this.#plan;
     const late = `the application accepted no connection within ${START_MINUTES_MAX} minutes: make it listen on $PORT, or set preview.port in skein.yaml`;
     let timer = setTimeout(() => this.#end('failed', late), START_MINUTES_MAX * 60_000);
-    let proxy;
+    let pagePort: number | undefined;
+    const proxy: PreviewProxy = new PreviewProxy({
+      connect: (port) => relay.connect(port),
+      onRequest: () => timer.refresh(),
+      isLocalhost: (port) => isDjango || processes.length > 1 || port !== pagePort,
+    });
+
+    const urls = new Map<number, Promise<string>>();
+    const expose = (port: number): void => {
+      if (urls.has(port)) return;
+      if (urls.size === PORTS_MAX) return this.#end('failed', `the application has opened more than ${PORTS_MAX} ports`);
+      const url = proxy.expose(port);
+      urls.set(port, url);
+      url.then(
+        (address) => port === pagePort || this.#log(`skein: port ${port} of the preview is at ${address}\n`),
+        (error: unknown) => this.#end('failed', errorMessage(error)),
+      );
+    };
+    const findPagePort = this.#watchStartup();
+    const onPorts = (ports: readonly number[], given: number): void => {
+      const wasStarted = pagePort !== undefined;
+      pagePort ??= findPagePort(ports, given);
+      if (pagePort === undefined) return;
+      for (const port of ports) expose(port);
+      if (wasStarted) return;
+
+      clearTimeout(timer);
+      timer = setTimeout(() => this.#end('idle', `stopped after ${idleMinutes} min without a request`), idleMinutes * 60_000);
+      const page = urls.get(pagePort) ?? null;
+      void Promise.allSettled(urls.values()).then(async () => this.#ready.resolve((await page?.catch(() => null)) ?? null));
+    };
+
+    let relay: InboundRelay;
     try {
-      proxy = await openProxy({ connect: () => relay.connect(), onRequest: () => timer.refresh(), asLocalhost: isDjango });
-      const { url } = proxy;
-      void relay.listening.then(() => {
-        clearTimeout(timer);
-        timer = setTimeout(() => this.#end('idle', `stopped after ${idleMinutes} min without a request`), idleMinutes * 60_000);
-        return this.#ready.resolve(url);
-      });
+      const expected = processes.flatMap(({ port }) => port ?? []);
+      const isPrivate = spec.sandbox !== 'none' && process.platform === 'linux';
+      relay = await openInboundRelay({ directory: checkout.temp, expected, isPrivate, onPorts });
+      const script = relay.prelude + processScript(checkout.directory, steps, processes);
       const serving = { ...options, job, exec: this.#streaming(options.exec) };
-      return await runInCheckout(relay.prelude + command, directory, checkout, serving, HOURS_MAX * 3_600_000);
+      return await runInCheckout(script, directory, checkout, serving, HOURS_MAX * 3_600_000).finally(() => relay.close());
     } finally {
       clearTimeout(timer);
-      proxy?.close();
-      relay.close();
+      proxy.close();
     }
+  }
+
+  /** Returns a function that takes each report of the listening ports, and returns that of the page once all servers listen. */
+  #watchStartup(): (ports: readonly number[], given: number) => number | undefined {
+    let last = { ports: '', since: 0, isReported: false };
+    return (ports, given) => {
+      const now = performance.now();
+      if (ports.join() !== last.ports) last = { ports: ports.join(), since: now, isReported: false };
+      const startup = startupState(this.#plan.processes, ports, given, now - last.since >= SETTLE_MS);
+      if (startup.state === 'ambiguous' && !last.isReported) {
+        last.isReported = true;
+        this.#log(
+          `skein: the command listens on the ports ${startup.ports.join(', ')}; name that of the page as preview.port in skein.yaml\n`,
+        );
+      }
+      return startup.state === 'started' ? startup.port : undefined;
+    };
   }
 
   /** Sends a program's output to the log. None of it is stored, so its amount needs no limit. */

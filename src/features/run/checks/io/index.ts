@@ -5,6 +5,7 @@ export { checkActivity, type Accepted, type Examined, type CheckRules, type Stag
 export { Checks, type CoverageProbe, type EditableCheckout, type TreeOfRun } from './checker.ts';
 export { checkConditions, queryNodeVersion } from './conditions.ts';
 export { type ChecksConfig, detectChecks, NO_CHECKS } from './detection/detect.ts';
+export { entryPoints } from './detection/built-packages.ts';
 export { omissionLines, type PlannedJob } from './jobs/accounts.ts';
 export { EDIT_JEST_CONFIG } from './events/jest-config.ts';
 export { preloadInPython } from './events/python.ts';
