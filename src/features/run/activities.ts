@@ -18,6 +18,7 @@ import { type ActivityIo, PureThread } from '../../runtime/embedded/index.ts';
 import { agentActivity } from '../../shared/agents/index.ts';
 import { discardActivity, landActivity } from '../../shared/workspace/index.ts';
 import { probeActivity, type ProbeDependencies, sharedDirectory, vetActivity } from './goals/io/index.ts';
+import { grantsFiles } from '../../shared/workspace/environment/granted-files.ts';
 import { withTranscript } from '../../shared/agents/transcript/recorder.ts';
 import { usingCheckout } from '../../shared/workspace/repository/checkout-pool.ts';
 import { removeTree } from '../../shared/workspace/repository/remove-tree.ts';
@@ -186,7 +187,7 @@ export function createWorkActivities(
 
   // Masks secrets in the activities' results, and makes `work.take` reject a change that adds one. The second argument tells
   // whether agents are given git-ignored files of the user, which count as secrets too.
-  return secrets.guard(table, (options.access?.files.length ?? 0) > 0, options.plan);
+  return secrets.guard(table, grantsFiles(options.access), options.plan);
 }
 
 /** Wraps `io` so that a halt of any of these scopes ends the processes that it starts. */

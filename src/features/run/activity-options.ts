@@ -2,7 +2,7 @@
 import type { work } from '../../core/contracts/index.ts';
 import type { ActivityFunction, Places, PureThread } from '../../runtime/embedded/index.ts';
 import type { AskMemory } from '../../shared/agents/activity-dependencies.ts';
-import type { Meter } from '../../shared/agents/index.ts';
+import type { AgentActivityDependencies, Meter } from '../../shared/agents/index.ts';
 import type { CheckRules } from './checks/io/index.ts';
 import type { Services } from './goals/io/index.ts';
 import type { RunNews } from './types.ts';
@@ -35,6 +35,8 @@ export interface WorkTableOptions {
   /** Answers an agent's requests to the shared memory. Without it, agents have no memory tools. */
   readonly askMemory?: AskMemory;
   readonly singleCheck?: SingleCheck;
+  /** Set for the user's own session. */
+  readonly interactive?: AgentActivityDependencies['interactive'];
 }
 
 /** The settings of `skein check`, which checks one change outside a run. */

@@ -215,3 +215,7 @@ export {
   type TaskChange,
 } from './history/task-change.ts';
 export { costLimit, reachedCostLimits, runCostLimit, shownCostLimit } from './plan/cost-limits.ts';
+export type { findScript, SessionTerminal } from './session/terminal-bridge.ts';
+export type { resolveAgents } from './plan/prepare.ts';
+export type { runSession, SessionEnding, SessionOptions, SessionSite } from './session/session.ts';
+export type { sessionAgent, standInAgent } from './session/session-agent.ts';

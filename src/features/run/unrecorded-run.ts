@@ -23,7 +23,7 @@ import { createUnrecordedRun } from './workspace/unrecorded-run-files.ts';
 
 export interface UnrecordedOptions extends Pick<
   WorkTableOptions,
-  'passEnv' | 'onUsage' | 'askMemory' | 'access' | 'agents' | 'singleCheck' | 'plan'
+  'passEnv' | 'onUsage' | 'askMemory' | 'access' | 'agents' | 'singleCheck' | 'plan' | 'interactive'
 > {
   readonly limits: work.Limits;
   /** Halt scopes that stop it, in addition to `run/<name>`. */

@@ -1,5 +1,5 @@
 /** One repository as a whole: `openRuns` and the checks behind `skein doctor`. */
-export { actingFor, listTasks, openFleet, openRuns, previewTask, usingMemory } from './open.ts';
+export { actingFor, listTasks, openFleet, openRuns, previewTask, siteOf, usingMemory } from './open.ts';
 export { examineHome, examineMachine, examinePlan, type Finding, missing } from './doctor.ts';
 export { RunReader, type RunSnapshot } from './run-reader.ts';
 export type { Fleet, OpenFleet, OpenRuns, Runs } from './types.ts';
@@ -7,3 +7,4 @@ export type { TaskKind, TaskOutline } from './run-outline.ts';
 export type { TaskList, WaitingTask } from './task-list.ts';
 export type { examineModels } from './doctor-models.ts';
 export type { planRepair, repairJob, TriedJobs, tryRequestedJobs } from './init-jobs.ts';
+export type { openSession, sessionProgram, startRunForSession } from './session.ts';

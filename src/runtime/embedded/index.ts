@@ -209,7 +209,7 @@ export { tryLock } from './directory-lock.ts';
 export { dueTokens, containsLogin, parseEntries } from './login-file.ts';
 export { removeAbandoned } from './paths.ts';
 export { recordCopies, saveTokens } from './supervisor/login-copies.ts';
-export { hasLayers, usesMountPlan, layersOnDisk, viewStore } from './supervisor/sandbox.ts';
+export { findTool, hasLayers, usesMountPlan, layersOnDisk, viewStore } from './supervisor/sandbox.ts';
 export { collectErrors, readLoginEntries } from './supervisor/state-view.ts';
 export {
   type DataKey,

@@ -1,6 +1,7 @@
 /** The dependencies injected into the `work.agent` activity, which runs one agent process on one task (see activity.ts). */
 import type { work } from '../../core/contracts/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../runtime/embedded/control/server.ts';
+import type { Launch } from './prepared-launch.ts';
 import type { MeteredAttempt } from './meter.ts';
 import type { ProviderPauses } from './provider-pauses.ts';
 
@@ -45,6 +46,8 @@ export interface AgentActivityDependencies {
   /** Hides the run's secrets in a text. */
   readonly mask?: (text: string) => string;
   readonly memory?: AskMemory | undefined;
+  /** If set, the program starts in its interactive mode, and this function puts it on a terminal. */
+  readonly interactive?: ((launch: Launch, payload: work.AgentPayload) => Launch) | undefined;
   /** Starts metering an attempt. If absent, usage limits are not monitored. */
   readonly meter?: (payload: work.AgentPayload, onStop: () => void) => MeteredAttempt;
   /** Records what the attempt has used so far. */

@@ -54,3 +54,4 @@ export { resolveStatePath } from './state-folders.ts';
 export { type CostPool } from './cost-pool.ts';
 export { presetNotes } from './presets/plan-notes.ts';
 export type { withRunnableChecks } from './runnable-checks.ts';
+export type { Launch } from './prepared-launch.ts';

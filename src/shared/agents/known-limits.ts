@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto';
 import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Launch } from './launch.ts';
+import type { Launch } from './prepared-launch.ts';
 import { PAUSES_FOLDER } from './provider-pauses.ts';
 
 /** After this time the provider is asked again, because a limit can also end early, for example when a plan is upgraded. */

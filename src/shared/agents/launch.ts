@@ -38,37 +38,16 @@ import type { AgentActivityDependencies, Briefing } from './activity-dependencie
 import { pictureInstructions } from './picture-prompt.ts';
 import { withRunnableChecks } from './runnable-checks.ts';
 import { reproductionPrompt } from './reproduction-prompt.ts';
-import { presetCommand } from './presets/preset-command.ts';
+import { interactiveCommand, presetCommand } from './presets/preset-command.ts';
 import { presetForAgent, presetInShellCommand, PRESETS } from './presets/preset-table.ts';
-import { resolveStatePath, type PreparedState, preparePrivateState, prepareState } from './state-folders.ts';
-import { findUndeclaredLogins, type LoginFolder } from './undeclared-logins.ts';
+import { resolveStatePath, preparePrivateState, prepareState } from './state-folders.ts';
+import { findUndeclaredLogins } from './undeclared-logins.ts';
+import type { Launch } from './prepared-launch.ts';
 import { agentPricing } from './cost/agent-pricing.ts';
 
 // The credits that a task marked `critical` bids to skip the queue of Skein's model proxy, `skein models serve`. This is a
 // quarter of what a client usually has.
 const CRITICAL_BID = '25';
-
-export interface Launch {
-  readonly argv: readonly string[];
-  readonly env: Readonly<Record<string, string>>;
-  readonly stdin?: string;
-  readonly sandbox: Sandbox;
-  readonly stopSignal?: 'SIGINT' | undefined;
-  /**
-   * The session id that Skein chose. It is set for a program that accepts an id, because that program reports its own only on
-   * exit.
-   */
-  readonly session?: string;
-  /** The command and variables that select the account and the model, and whether any of the agent's `passEnv` is set. */
-  readonly account: { readonly settings: readonly string[]; readonly hasVariables: boolean };
-  /** The files that store the agent's subscription logins. */
-  readonly logins: readonly string[];
-  readonly lockedLogins: PreparedState['lockedLogins'];
-  /** Read-only folders whose login files the agent may still refresh. */
-  readonly loginFolders: readonly LoginFolder[];
-  /** Where to find the session log in which the program records its token usage while it runs, or null if it writes none. */
-  readonly journal: { readonly folders: readonly string[]; readonly pattern: string } | null;
-}
 
 /** What the activity has set up for one attempt. */
 export interface AttemptResources {
@@ -201,6 +180,12 @@ export async function prepareLaunch(
   const common = { env, sandbox, account, logins, lockedLogins: state.lockedLogins, loginFolders, journal };
 
   return (isResuming) => {
+    if (dependencies.interactive !== undefined) {
+      const argv =
+        agent.kind === 'preset' && preset !== undefined ? interactiveCommand(preset, agent, payload.sandbox) : agent.argv;
+      const session = argv.some((word) => word.includes('{session}')) ? { session: randomUUID() } : {};
+      return dependencies.interactive({ ...common, ...session, argv: expandCommand(argv, { ...values, ...session }) }, payload);
+    }
     if (agent.kind === 'model') {
       const session = modelSession && sessionJob(payload, modelSession.file, fullValues.prompt, [attached.text, briefing.delta]);
       const stdinAndEnv = modelInput(payload, fullValues.prompt, briefing, env, session);

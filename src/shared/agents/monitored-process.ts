@@ -11,7 +11,7 @@ import type { ExecResult } from '../../runtime/embedded/exec.ts';
 import type { DecisionReader } from './decision-record.ts';
 import { enterDirectory } from './task-directory.ts';
 import { followJournal } from './journal.ts';
-import type { Launch } from './launch.ts';
+import type { Launch } from './prepared-launch.ts';
 import { LimitStop } from './limit-stop.ts';
 import { lineSplitter } from './lines.ts';
 import type { AgentActivityDependencies } from './activity-dependencies.ts';

@@ -4,7 +4,7 @@ export { warmCaches, seedingCaches } from './environment/build-caches.ts';
 export { credentialPaths, registryConfiguration, withoutSecrets, tokenFiles } from './environment/credentials.ts';
 export { childEnv, freePort, isSecretName, userPath, toolchainSettings } from './environment/env.ts';
 export { GRADLE_MANIFESTS, gradleHome } from './environment/gradle-home.ts';
-export { copyGrantedFiles, grantedFiles, grantedFilesStamp, ignoredMatching } from './environment/granted-files.ts';
+export { copyGrantedFiles, grantedFiles, grantedFilesStamp, grantsFiles, ignoredMatching } from './environment/granted-files.ts';
 export {
   formatMissingFilesHint,
   type IgnoredFile,

@@ -197,12 +197,13 @@ const OutwardAction = Type.Union([
   Type.Object({ sent: Type.Literal('pull-request'), branch: Type.String(), url: Type.String(), isNew: Type.Boolean() }, closed),
   Type.Object({ sent: Type.Literal('notification'), task: Name, state: Name, via: Name }, closed),
   Type.Object({ sent: Type.Literal('preview'), task: Name, commit: Sha }, closed),
+  Type.Object({ sent: Type.Literal('session'), task: Name, commit: Sha, program: Name }, closed),
 ]);
 export type OutwardAction = Static<typeof OutwardAction>;
 const Outward = Type.Object({ run: Name, by: Name, actions: Type.Array(OutwardAction) }, closed);
 export type Outward = Static<typeof Outward>;
-/** Reports pushes, pull requests, notifications and previews that Skein has made for the run. The run only records them. */
-export const OutwardIntent: Contract<Outward> = builtInContract('work.intent.outward.v1', Outward, { minor: 1 });
+/** Reports pushes, pull requests, notifications, previews and sessions that Skein has made for the run. The run only records them. */
+export const OutwardIntent: Contract<Outward> = builtInContract('work.intent.outward.v1', Outward, { minor: 2 });
 
 /** A task that a probe found. It is validated first, because a probe may be a third-party program. */
 export const TaskFound: Contract<TaskSpec> = builtInContract('work.event.task-found.v1', TaskSpec, { minor: 5 });

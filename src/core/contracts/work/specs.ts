@@ -346,6 +346,8 @@ export const Access = Type.Object(
     read: Paths,
     /** Git-ignored files (globs relative to the repository) that are copied into every checkout. */
     files: Paths,
+    /** The patterns of `.worktreeinclude`, in the syntax of `.gitignore`, which select more such files. */
+    included: Type.Optional(Paths),
     /** Local services that checks can reach: `PORT`, `localhost:PORT` or the path of a Unix socket. */
     services: Paths,
     /** The services that `skein.yaml` lists. An empty list also turns off those of CI. */
@@ -460,6 +462,8 @@ export const RunSpec = Type.Object(
     commitAsUser: Type.Optional(Type.Literal(true)),
     /** If false, an agent's question counts as a failed attempt, and the task does not wait for an answer. */
     questions: Type.Optional(Type.Literal(false)),
+    /** If set, the tasks start as `open`: a person makes their first change, in a session. */
+    awaitsEdits: Type.Optional(Type.Literal(true)),
     /** If false, a provider's usage limit stops the run instead of pausing the agent. */
     waitForUsageLimit: Type.Optional(Type.Literal(false)),
     failOn: Type.Optional(FailOn),

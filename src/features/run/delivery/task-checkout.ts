@@ -4,27 +4,22 @@
  * so that neither side's changes are lost.
  */
 import { existsSync } from 'node:fs';
-import { copyFile, mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readdir, readFile, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
 import { ProblemError } from '../../../platform/problem.ts';
-import type { Places } from '../../../runtime/embedded/index.ts';
 import { buildCommit, writeCommit } from '../../../shared/workspace/repository/commits.ts';
 import { mergeTrees, runtimeGit } from '../../../shared/workspace/repository/compose.ts';
 import { taskSlug } from '../../../shared/workspace/repository/names.ts';
-import type { GitIo } from '../../../shared/workspace/index.ts';
 import type { RunView, TaskCheckout } from '../types.ts';
 import { isFinderFile } from '../../../runtime/embedded/paths.ts';
 import { asUser } from './as-user.ts';
 import type { Preparation } from './checkout-dependencies.ts';
+import { type CheckoutSite, editedTree, git, stageAll } from './checkout-git.ts';
+import { saveEndedSession, sessionFiles } from './session-files.ts';
 import { writeAtomic } from '../../../runtime/embedded/atomic-file.ts';
 
-export interface CheckoutSite {
-  readonly io: GitIo;
-  readonly repository: string;
-  readonly places: Places;
-}
+export type { CheckoutSite };
 
 /** A person's version of a task's change. */
 export interface Edits {
@@ -33,13 +28,29 @@ export interface Edits {
   markHandedIn(): Promise<void>;
 }
 
+export interface CheckoutLocation {
+  readonly path: string;
+  /** The marker ref. */
+  readonly ref: string;
+}
+
 /** Creates the checkout, or updates an existing one if it has no new edits. */
 export async function openCheckout(site: CheckoutSite, view: RunView, task: work.TaskRecord): Promise<TaskCheckout> {
   const { run } = view;
-  const { path, ref } = checkoutLocation(site, run.spec.run, taskSlug(task.follows ?? task.spec.id));
+  const location = taskCheckoutLocation(site, run, task);
+  const { path } = location;
+  const isLent = await saveEndedSession(site, location.path);
   const { commit } = latestWork(run, task);
+  if (isLent || !(await updateCheckout(site, location, commit))) {
+    return { path, hasEdits: true, ...(await readPreparation(path)).last?.result };
+  }
+  return { path, hasEdits: false, ...(await prepare(site, view, path, commit)) };
+}
+
+/** Checks out `commit`. Returns false, and changes nothing, if the checkout has new edits. */
+export async function updateCheckout(site: CheckoutSite, { path, ref }: CheckoutLocation, commit: string): Promise<boolean> {
   if (existsSync(path)) {
-    if ((await editedTree(path, ref)) !== null) return { path, hasEdits: true, ...(await readPreparation(path)).last?.result };
+    if ((await editedTree(path, ref)) !== null) return false;
     // Stage everything, so that the checkout below also removes new files that were already submitted.
     await stageAll([], path);
     await git(path, 'checkout', '--quiet', '--force', '--detach', commit);
@@ -47,7 +58,17 @@ export async function openCheckout(site: CheckoutSite, view: RunView, task: work
     await git(site.repository, 'worktree', 'add', '--quiet', '--force', '--detach', path, commit);
   }
   await git(site.repository, 'update-ref', ref, commit);
-  return { path, hasEdits: false, ...(await prepare(site, view, path, commit)) };
+  return true;
+}
+
+export async function commitEdits(
+  { io, places, repository }: CheckoutSite,
+  run: work.RunRecord,
+  tree: string,
+  parent: string,
+): Promise<string> {
+  const { objects } = await runtimeGit(io, places, { run: run.spec.run, repository });
+  return writeCommit(objects, buildCommit({ tree, parent, message: 'edits\n', author: 'agent', time: 0 }));
 }
 
 /** Provides the dependencies once for each commit, so that opening the task again keeps what the person has installed. */
@@ -78,14 +99,16 @@ async function readPreparation(path: string) {
  */
 export async function collectEdits(site: CheckoutSite, run: work.RunRecord, task: work.TaskRecord): Promise<Edits | null> {
   const { io, repository, places } = site;
-  const { path, ref } = checkoutLocation(site, run.spec.run, taskSlug(task.follows ?? task.spec.id));
+  const { path, ref } = taskCheckoutLocation(site, run, task);
+  if (await saveEndedSession(site, path)) {
+    const next = 'exit that session, which hands in its edits, or send only a message with --no-edits';
+    throw new ProblemError({ kind: 'refused', what: `task ${task.spec.id} is open in a session; nothing was sent`, next });
+  }
   const tree = existsSync(path) ? await editedTree(path, ref) : null;
   if (tree === null) return null;
   const options = await runtimeGit(io, places, { run: run.spec.run, repository });
-  const commit = (content: string, parent: string): Promise<string> =>
-    writeCommit(options.objects, buildCommit({ tree: content, parent, message: 'edits\n', author: 'agent', time: 0 }));
   const opened = await git(repository, 'rev-parse', '--verify', ref);
-  const edited = await commit(tree, opened);
+  const edited = await commitEdits(site, run, tree, opened);
   const latest = latestWork(run, task);
   const merged = await mergeTrees(io, options, { base: opened, onto: latest.commit, change: edited });
   if (!merged.ok) {
@@ -93,7 +116,7 @@ export async function collectEdits(site: CheckoutSite, run: work.RunRecord, task
     const next = `git -C ${path} stash --include-untracked, then skein open ${run.spec.run} ${task.spec.id}, then git -C ${path} stash pop`;
     throw new ProblemError({ kind: 'refused', what, next, details: merged.conflicts });
   }
-  const change = await commit(merged.tree, latest.base);
+  const change = await commitEdits(site, run, merged.tree, latest.base);
   await git(repository, 'update-ref', `${ref}-edits`, change);
   return {
     edit: { change, base: latest.base, step: task.step },
@@ -104,28 +127,38 @@ export async function collectEdits(site: CheckoutSite, run: work.RunRecord, task
 /** Returns the paths of the run's checkouts that have unsubmitted edits. */
 export async function editedCheckouts(site: CheckoutSite, run: string): Promise<string[]> {
   const all = await listCheckouts(site, run);
-  const trees = await Promise.all(all.map(({ path, ref }) => editedTree(path, ref).catch(() => 'unknown')));
-  return all.flatMap(({ path }, i) => (trees[i] === null ? [] : [path]));
+  const hasEdits = async (location: CheckoutLocation): Promise<boolean> =>
+    (await saveEndedSession(site, location.path)) || (await editedTree(location.path, location.ref)) !== null;
+  const answers = await Promise.all(all.map((location) => hasEdits(location).catch(() => true)));
+  return all.flatMap(({ path }, i) => (answers[i] === true ? [path] : []));
 }
 
 export async function removeCheckouts(site: CheckoutSite, run: string): Promise<void> {
   for (const { path } of await listCheckouts(site, run)) {
+    await sessionFiles(site, path).then(
+      (files) => files.remove(),
+      () => undefined,
+    );
     await asUser(site.repository, ['git', 'worktree', 'remove', '--force', path]);
   }
   await rm(checkoutLocation(site, run, '').path, { recursive: true, force: true });
 }
 
-async function listCheckouts(site: CheckoutSite, run: string): Promise<ReturnType<typeof checkoutLocation>[]> {
+async function listCheckouts(site: CheckoutSite, run: string): Promise<CheckoutLocation[]> {
   const { path } = checkoutLocation(site, run, '');
   const names = existsSync(path) ? await readdir(path) : [];
   return names.filter((name) => !isFinderFile(name)).map((slug) => checkoutLocation(site, run, slug));
+}
+
+export function taskCheckoutLocation(site: CheckoutSite, run: work.RunRecord, task: work.TaskRecord): CheckoutLocation {
+  return checkoutLocation(site, run.spec.run, taskSlug(task.follows ?? task.spec.id));
 }
 
 /**
  * Returns the checkout's directory and its marker ref. `slug` is the task's id in a form that is safe in file names. A follow-up
  * uses the slug of its original task. If `slug` is '', the path is the directory of all the run's checkouts.
  */
-function checkoutLocation({ places }: CheckoutSite, run: string, slug: string): { readonly path: string; readonly ref: string } {
+function checkoutLocation({ places }: CheckoutSite, run: string, slug: string): CheckoutLocation {
   return { path: join(places.home, 'checkouts', run, slug), ref: `refs/skein/${run}/${slug}/checkout` };
 }
 
@@ -133,70 +166,7 @@ function checkoutLocation({ places }: CheckoutSite, run: string, slug: string): 
  * Returns the task's newest change and the commit that it is based on. If the task has landed or has no change, both are the tip
  * of the run's branch.
  */
-function latestWork({ tip }: work.RunRecord, task: work.TaskRecord): { readonly commit: string; readonly base: string } {
+export function latestWork({ tip }: work.RunRecord, task: work.TaskRecord): { readonly commit: string; readonly base: string } {
   const last = task.state === 'landed' ? undefined : task.attempts.findLast(({ change }) => change !== null);
   return last === undefined ? { commit: tip, base: tip } : { commit: last.change!, base: last.base };
-}
-
-/**
- * Returns the tree of the checkout's files, whether or not they are staged or committed, or null if it equals the tree of `ref`.
- */
-async function editedTree(path: string, ref: string): Promise<string | null> {
-  // Without its .git file, git would act on the repository around the checkout.
-  if (!existsSync(join(path, '.git'))) {
-    throw new ProblemError({
-      kind: 'refused',
-      what: `${path} is no longer a git checkout`,
-      next: 'move it away, then open the task again',
-    });
-  }
-  const scratch = await mkdtemp(join(tmpdir(), 'skein-index-'));
-  try {
-    const index = join(scratch, 'index');
-    await copyFile(await git(path, 'rev-parse', '--path-format=absolute', '--git-path', 'index'), index);
-    await stageAll([`GIT_INDEX_FILE=${index}`], path);
-    const tree = await gitWith([`GIT_INDEX_FILE=${index}`], path, ['write-tree']);
-    return tree === (await git(path, 'rev-parse', `${ref}^{tree}`)) ? null : tree;
-  } finally {
-    await rm(scratch, { recursive: true, force: true });
-  }
-}
-
-/** Installed packages and Finder's files are no edits, even in a project that does not ignore them yet. */
-async function stageAll(variables: readonly string[], path: string): Promise<void> {
-  await gitWith(variables, path, ['add', '--update']);
-  await gitWith(variables, path, [
-    'add',
-    '--all',
-    '--',
-    ':/',
-    ':(exclude,glob)**/node_modules/**',
-    ':(exclude,glob)**/.DS_Store',
-  ]);
-}
-
-function git(cwd: string, ...args: readonly string[]): Promise<string> {
-  return gitWith([], cwd, args);
-}
-
-/** Runs git with the user's filters but without hooks, because the checkout contains unreviewed files that an agent wrote. */
-async function gitWith(variables: readonly string[], cwd: string, args: readonly string[]): Promise<string> {
-  const envArguments = ['-u', 'GIT_DIR', '-u', 'GIT_WORK_TREE', '-u', 'GIT_INDEX_FILE', ...variables];
-  const { exitCode, stdout, stderr } = await asUser(cwd, [
-    'env',
-    ...envArguments,
-    'git',
-    '-c',
-    'core.hooksPath=/dev/null',
-    ...args,
-  ]);
-  if (exitCode !== 0) {
-    throw new ProblemError({
-      kind: 'refused',
-      what: `git ${args[0]} failed in ${cwd}`,
-      next: '',
-      details: [stderr.toString().trim()],
-    });
-  }
-  return stdout.toString().trim();
 }

@@ -34,6 +34,7 @@ import { agentSandboxProblem } from '../workspace/agent-sandbox.ts';
 import { chooseReviewer } from './default-reviewer.ts';
 import { costNotes } from './cost-notes.ts';
 import { checkedAccess, grantedServiceNotes, hiddenLoginNotes } from '../workspace/access.ts';
+import { settingsLeftBehindNotes, withIncludedFiles } from '../workspace/included-files.ts';
 import { mergeAllowances, NO_ALLOWANCES, defaultAllowances, defaultConcurrency } from '../../../platform/default-limits.ts';
 import { planGoalPrograms, wantedGoals } from '../goals/engine/plan-goals.ts';
 import { modelAgentNotes, probeAgent } from './probe-models.ts';
@@ -107,6 +108,8 @@ export async function prepare(
   if (!screening.ok) return screening;
   const access = request.access === undefined ? null : await checkedAccess(request.access, opened.top);
   if (access?.ok === false) return access;
+  const grants = await withIncludedFiles(access?.value, opened.top);
+  if (!grants.ok) return grants;
   const costProblem = unknownCostProblem([...userAgents, ...reviewers.value], request);
   if (costProblem !== null) return { ok: false, problem: costProblem };
 
@@ -264,7 +267,7 @@ export async function prepare(
     ...screening.value,
     ...evidence.value.settings,
     ...(reviewers.value[0] === undefined ? {} : { reviewer: reviewers.value[0] }),
-    ...(access === null ? {} : { access: access.value }),
+    ...(grants.value === undefined ? {} : { access: grants.value }),
     ...(opened.branch === null ? {} : { baseBranch: opened.branch.replace('refs/heads/', '') }),
     ...(directory === '' ? {} : { directory }),
     ...(request.commitMessage === undefined ? {} : { commitMessage: request.commitMessage }),
@@ -319,6 +322,7 @@ export async function prepare(
     ...(hasTaughtMemories ? mcpNotes(userAgents) : []),
     ...costNotes(spec),
     ...hiddenLoginNotes(spec, process.env),
+    ...(await settingsLeftBehindNotes(spec)),
     ...(identity?.value?.signs === true && sandbox.mode !== 'full' ? [EXPOSED_KEY_NOTE] : []),
     ...opened.notes,
     ...serviceNotes(spec),
@@ -356,7 +360,7 @@ export function unavailableNote({ check, cause, todo }: Prepared['unavailable'][
     : `check ${check} cannot run: ${cause}; ${todo}`;
 }
 
-async function resolveAgents(
+export async function resolveAgents(
   choices: readonly AgentChoice[],
   request: RunRequest,
   path: string,

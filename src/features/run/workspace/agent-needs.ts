@@ -20,8 +20,16 @@ export function privateStateDirectory(places: Places, run: string, task: string)
   return join(places.runDirectory(run), 'sessions', basename(taskDirectory(places, run, task)));
 }
 
-export function agentNeeds({ places, passEnv, services, meter, onUsage }: WorkTableOptions): AgentActivityDependencies {
+export function agentNeeds({
+  places,
+  passEnv,
+  services,
+  meter,
+  onUsage,
+  interactive,
+}: WorkTableOptions): AgentActivityDependencies {
   return {
+    interactive,
     environment: async (names, temp) => ({
       ...childEnv({ from: process.env, temp, port: await freePort(), passEnv: [...passEnv, ...names] }),
       ...(await dependencyVariables(dirname(dirname(temp)))), // `temp` is two levels below the attempt's directory

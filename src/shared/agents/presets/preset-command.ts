@@ -75,6 +75,17 @@ export function presetCommand(
   };
 }
 
+/** Returns the arguments of the program's interactive mode: its own options for that, and the user's flags. */
+export function interactiveCommand(preset: Preset, { argv }: work.AgentSpec, sandbox: work.RunSpec['sandbox']): string[] {
+  const flags = storedFlags(preset, argv);
+  for (const { when, args } of preset.options) {
+    if (when === undefined && args.every((word, i) => flags[i] === word)) flags.splice(0, args.length);
+  }
+  const launch = { message: [], sandbox, isResuming: false, isRepository: true, usd: '', files: [], env: {} };
+  const options = preset.interactive.filter((option) => applies(option, launch) && !isOverridden(option, flags));
+  return [argv[0]!, ...options.flatMap(({ args }) => args), ...flags];
+}
+
 /**
  * Extracts the flags from a stored `argv`: everything between the subcommand and the prompt arguments. Skein 0.1.0 stored a
  * different subcommand. An `argv` has that old format if it starts with `released.command` and does not contain the argument

@@ -16,6 +16,10 @@ export interface PresetTraits {
   /** The program and its subcommand. */
   readonly command: readonly string[];
   readonly options: readonly PresetOption[];
+  /** The options of its interactive mode, which has no subcommand and no prompt. With a `{session}`, its `journal` is read. */
+  readonly interactive: readonly PresetOption[];
+  /** The files and directories at the top of a repository that it reads, and that users often keep out of git. */
+  readonly localSettings: readonly string[];
   /** The final arguments, where `{prompt}` is the full prompt. If empty, the prompt goes to stdin. */
   readonly message: readonly string[];
   /** Replaces `message` if the prompt is too long for an argument. The prompt is then on stdin and in `{scratch}/prompt.md`. */

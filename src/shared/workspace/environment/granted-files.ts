@@ -1,6 +1,6 @@
 /**
  * Copies git-ignored files from the user's working tree into the checkouts of checks and agents. These are the files that the
- * user grants under the setting `sandbox.files`, and generated version files such as `_version.py`.
+ * user grants under the setting `sandbox.files` or in `.worktreeinclude`, and generated version files such as `_version.py`.
  */
 import { createHash } from 'node:crypto';
 import { constants, createReadStream } from 'node:fs';
@@ -27,22 +27,58 @@ export async function ignoredMatching(repository: string, pattern: string): Prom
   ]);
   // A pattern such as `**/.env` means the user's own files, so skip `node_modules` unless the pattern mentions it.
   const skipped = glob.includes('node_modules') ? /(?:^|\/)\.skein\// : /(?:^|\/)(?:\.skein|node_modules)\//;
-  const paths = listed.filter((path) => !skipped.test(path));
+  return regularFiles(
+    repository,
+    listed.filter((path) => !skipped.test(path)),
+  );
+}
+
+/** Lists the git-ignored files that patterns in the syntax of `.gitignore` match. Every checkout has its own `node_modules`. */
+async function ignoredIncluded(repository: string, patterns: readonly string[]): Promise<string[]> {
+  if (patterns.length === 0) return [];
+  const list = (rules: readonly string[]): Promise<string[]> =>
+    listFiles(repository, [
+      '--others',
+      '--ignored',
+      ...rules,
+      '--',
+      ':(exclude,glob)**/node_modules/**',
+      ':(exclude,glob)**/.skein/**',
+    ]);
+  const [matching, ignored] = await Promise.all([
+    list(patterns.map((pattern) => `--exclude=${pattern}`)),
+    list(['--exclude-standard']),
+  ]);
+  const isIgnored = new Set(ignored);
+  return regularFiles(
+    repository,
+    matching.filter((path) => isIgnored.has(path)),
+  );
+}
+
+async function regularFiles(repository: string, paths: readonly string[]): Promise<string[]> {
   const found = await Promise.all(paths.map((path) => stat(join(repository, path)).catch(() => null)));
   return paths.filter((_, index) => found[index]?.isFile() === true);
+}
+
+export function grantsFiles(access: work.Access | undefined): boolean {
+  return access !== undefined && (access.files.length > 0 || access.included !== undefined);
 }
 
 const listings = new WeakMap<work.Access, Promise<readonly string[]>>();
 
 /**
- * Returns the files that `sandbox.files` grants, relative to the repository. The list is cached per `access` object, but the
+ * Returns the files that `sandbox.files` and `.worktreeinclude` grant, relative to the repository. The list is cached per `access` object, but the
  * contents are not.
  */
 export function grantedFiles(repository: string, access: work.Access | undefined): Promise<readonly string[]> {
-  if (access === undefined || access.files.length === 0) return Promise.resolve([]);
+  if (access === undefined || !grantsFiles(access)) return Promise.resolve([]);
   const listing =
     listings.get(access) ??
-    Promise.all(access.files.map((pattern) => ignoredMatching(repository, pattern))).then(
+    Promise.all([
+      ...access.files.map((pattern) => ignoredMatching(repository, pattern)),
+      ignoredIncluded(repository, access.included ?? []),
+    ]).then(
       (lists) => [...new Set(lists.flat())].toSorted(),
       (error: unknown) => {
         listings.delete(access);
@@ -99,5 +135,7 @@ function hasPlainParents(tree: string, path: string): boolean {
 const unreadable =
   (path: string) =>
   (cause: unknown): never => {
-    throw new ActivityError(`cannot copy ${path}, which sandbox.files names: ${(cause as Error).message}`, { retryable: false });
+    throw new ActivityError(`cannot copy ${path}, which sandbox.files or .worktreeinclude names: ${(cause as Error).message}`, {
+      retryable: false,
+    });
   };

@@ -423,16 +423,28 @@ export const REVIEW: Commands = {
   open: {
     usage: '[run] task',
     argumentsMax: 2,
-    summary: "Get a checkout or a preview of a task's work",
+    summary: 'Get a checkout, a preview or a shell for a task',
     description: [
       `Prints the path of a git worktree with the task's latest change and its dependencies. \`skein reply\` hands in your edits, which are screened and checked like an agent's. ${NEWEST_WITH_TASK}`,
+      'With `--shell` or `--agent`, you work on the task yourself, in the sandbox and with the private services that an agent gets. When you exit, your edits are handed in.',
     ],
     flags: {
-      serve: { type: 'boolean', help: "Instead, start the application with the task's change in the sandbox, and print its URL" },
+      serve: {
+        type: 'boolean',
+        excludes: { flags: ['shell', 'agent', 'message'] },
+        help: "Instead, start the application with the task's change in the sandbox, and print its URL",
+      },
+      shell: { type: 'boolean', help: 'Instead, start your shell in the sandbox' },
+      agent: { ...RUN['agent']!, help: 'Instead, start this preset interactively in the sandbox, optionally with flags' },
+      message: { ...RUN['message']!, help: 'Start the shell or the agent on this new task' },
+      check: { ...RUN['check']!, help: 'Check to run for a new task' },
+      'no-sandbox': { ...RUN['no-sandbox']!, help: 'Run the session and the checks of a new task without a sandbox' },
     },
     examples: [
       ['skein open parser', 'Look at the work of one task'],
       ['skein open bylines --serve', 'Try a change in a browser'],
+      ['skein open parser --shell', 'Finish a task by hand'],
+      ["skein open -m 'Add tags' --agent claude", 'Work on a new task with Claude Code'],
     ],
     guide: 'reference/conversations.md#edit-the-work-yourself',
     load: async () => (await import('../run/commands/open.ts')).openCommand,

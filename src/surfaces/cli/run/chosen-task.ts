@@ -32,12 +32,14 @@ export async function withChosenRun(flags: Parsed, surface: Surface): Promise<Pa
   return { ...flags, words };
 }
 
+export interface ChosenTask {
+  readonly runs: Runs;
+  readonly run: string;
+  readonly task: string;
+}
+
 /** Resolves the arguments `[run] task` of `skein open` and `skein reply`. */
-export async function chosenTask(
-  command: string,
-  { words }: Parsed,
-  surface: Surface,
-): Promise<{ readonly runs: Runs; readonly run: string; readonly task: string }> {
+export async function chosenTask(command: string, { words }: Parsed, surface: Surface): Promise<ChosenTask> {
   const task = words.at(-1);
   if (task === undefined) {
     throw new ProblemError({ kind: 'usage', what: `skein ${command} needs the id of a task`, next: 'skein status' });

@@ -140,6 +140,7 @@ function grantRows({ allow = [], tasks, access, passEnv }: Prepared['spec']): (r
     ),
     ['hidden paths', access?.read ?? []],
     ['ignored files', access?.files ?? []],
+    ['.worktreeinclude', access?.included ?? []],
     ['local services', access?.services ?? []],
     ['variables', passEnv],
   ];

@@ -37,7 +37,10 @@ export class RunSessions {
     const { tasks, ...rest } = spec;
     const now = this.#state.now;
     this.#state.putRun(newRun(rest, now));
-    for (const [order, task] of tasks.entries()) this.#state.putTask(newTask(task, order));
+    for (const [order, task] of tasks.entries()) {
+      const created = newTask(task, order);
+      this.#state.putTask(spec.awaitsEdits === true ? toIdle(created, 'open', 'waits for the edits of a session') : created);
+    }
     for (const [order, probe] of spec.probes.entries()) this.#state.putProbe(newProbe(probe, order, spec.sandbox));
     this.#state.effects.timer('deadline', now + spec.limits.wallTime);
 

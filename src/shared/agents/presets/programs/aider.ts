@@ -23,6 +23,8 @@ export const aider: PresetTraits = {
     { when: 'no-repository', args: ['--no-git'], unless: ['--git'] },
     { when: 'starting', args: [], env: { BROWSER: 'true' } },
   ],
+  interactive: [{ args: ['--no-gitignore'] }, { args: ['--no-check-update'] }],
+  localSettings: ['.aider.conf.yml', '.aider.model.settings.yml', '.aiderignore'],
   message: ['--message={prompt}'],
   longMessage: ['--message-file={scratch}/prompt.md'],
   released: { command: ['aider', '--yes-always', '--no-git'], lacks: '--no-detect-urls' },

@@ -25,6 +25,14 @@ export const codex: PresetTraits = {
     { when: '$SKEIN_MCP_COMMAND', args: ['--config', 'mcp_servers.skein-memory.command=$SKEIN_MCP_COMMAND'], only: [] },
     { when: 'resuming', args: ['--cd', '.'], unless: ['-C'] },
   ],
+  interactive: [
+    {
+      when: 'sandboxed',
+      args: ['--sandbox', 'danger-full-access'],
+      unless: ['-s', 'sandbox_mode', '--full-auto', '--approve-for-me', '--yolo', '--dangerously-bypass-approvals-and-sandbox'],
+    },
+  ],
+  localSettings: ['AGENTS.md', 'AGENTS.override.md', '.codex/config.toml', '.codex/skills', '.agents/skills'],
   message: ['--', '{prompt}'],
   longMessage: ['--', '-'],
   released: { command: ['codex', 'exec', '--json', '--sandbox', 'workspace-write', '--skip-git-repo-check'], lacks: '--' },

@@ -20,6 +20,8 @@ export const copilot: PresetTraits = {
     { when: 'sandboxed', args: ['--allow-all'], unless: ['--allow-tool', '--allow-all-tools', '--yolo'] },
     { when: 'unsandboxed', args: ['--allow-tool=write'], unless: ['--allow-all', '--allow-all-tools', '--yolo'] },
   ],
+  interactive: [{ args: ['--no-auto-update'] }, { args: ['--session-id={session}'], unless: ['--continue', '--resume', '-r'] }],
+  localSettings: ['AGENTS.md', '.github/copilot-instructions.md', '.github/instructions', '.github/agents', '.github/skills'],
   message: [],
   longMessage: undefined,
   released: undefined,

@@ -17,6 +17,8 @@ export const gemini: PresetTraits = {
     { when: 'sandboxed', args: ['--approval-mode', 'yolo'], unless: ['-y', '--yolo', '--allowed-tools', '--policy'] },
     { when: 'starting', args: ['--approval-mode', 'auto_edit'], unless: ['-y', '--yolo'] },
   ],
+  interactive: [],
+  localSettings: ['GEMINI.md', '.gemini/settings.json', '.gemini/commands', '.gemini/skills', '.geminiignore'],
   message: ['--prompt={prompt}'],
   longMessage: undefined,
   released: { command: ['gemini', '--output-format', 'stream-json', '--approval-mode', 'auto_edit'], lacks: '--skip-trust' },

@@ -19,6 +19,8 @@ export const opencode: PresetTraits = {
       unless: ['--auto', '--dangerously-skip-permissions'],
     },
   ],
+  interactive: [],
+  localSettings: ['AGENTS.md', 'opencode.json', 'opencode.jsonc', '.opencode/agents', '.opencode/commands', '.opencode/skills'],
   message: [],
   longMessage: undefined,
   released: undefined,

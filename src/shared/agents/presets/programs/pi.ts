@@ -15,6 +15,8 @@ export const pi: PresetTraits = {
       unless: ['-t', '--exclude-tools', '-xt', '--no-tools', '-nt'],
     },
   ],
+  interactive: [],
+  localSettings: ['AGENTS.md', '.pi/settings.json', '.pi/skills', '.pi/prompts'],
   message: [],
   longMessage: undefined,
   released: undefined,

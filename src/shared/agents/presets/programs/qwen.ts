@@ -25,6 +25,8 @@ export const qwen: PresetTraits = {
     { when: '$SKEIN_ATTACHMENTS', args: ['--include-directories=$SKEIN_ATTACHMENTS'], only: [] },
     { when: 'starting', args: ['--approval-mode', 'auto-edit'], unless: ['-y', '--yolo'] },
   ],
+  interactive: [],
+  localSettings: ['QWEN.md', '.qwen/settings.json', '.qwen/commands', '.qwen/skills'],
   message: [],
   longMessage: undefined,
   released: undefined,

@@ -1,12 +1,23 @@
-/** `skein open`: gives the user a checkout of a task's work, or with `--serve` a preview of it. */
+/** `skein open`: gives the user a checkout of a task's work, a preview of it, or a session in which to edit it. */
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
-import { unwrap } from '../../../../platform/problem.ts';
+import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import type { ExitCode, Reply, Surface } from '../../../shared/surface.ts';
 import { clean, wrap } from '../../../shared/terminal.ts';
 import { chosenTask } from '../chosen-task.ts';
 
+const NEW_TASK_FLAGS = ['check', 'no-sandbox'];
+
 export async function openCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
+  const isNew = flags.all('message').length > 0;
+  const misplaced = NEW_TASK_FLAGS.find((name) => flags.on(name) || flags.all(name).length > 0);
+  if (misplaced !== undefined && !isNew) {
+    const what = `--${misplaced} applies only to a new task, because an existing one keeps the settings of its run`;
+    throw new ProblemError({ kind: 'usage', what, next: `leave out --${misplaced}` });
+  }
+  if (isNew || flags.on('shell') || flags.all('agent').length > 0) {
+    return (await import('../open-session.ts')).sessionCommand(flags, surface);
+  }
   if (flags.on('serve')) return (await import('../serve-preview.ts')).servePreview(flags, surface);
   const { runs, run, task } = await chosenTask('open', flags, surface);
   const { path, hasEdits, setup = [], notes = [] } = unwrap(await runs.open(run, task));

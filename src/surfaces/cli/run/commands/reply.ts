@@ -6,13 +6,16 @@ import type { Parsed } from '../../../shared/flags.ts';
 import { taskDocument } from '../../../shared/summary.ts';
 import { type ExitCode, type Reply, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
-import { chosenTask } from '../chosen-task.ts';
+import { type ChosenTask, chosenTask } from '../chosen-task.ts';
 import { superviseRun, createRunDisplay } from '../supervise.ts';
 import { dailyBudgetOptions } from '../../../../features/run/config/request.ts';
 import { continuedSettings, unrepeatedFlagNotes } from '../continuing.ts';
 
 export async function replyCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
-  const { runs, run, task: id } = await chosenTask('reply', flags, surface);
+  return sendReply(await chosenTask('reply', flags, surface), flags, surface);
+}
+
+export async function sendReply({ runs, run, task: id }: ChosenTask, flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const settings = unwrap(await continuedSettings(flags, surface, runs.repository));
   const by = surface.env['SKEIN_ON_BEHALF_OF'] ?? '';
   const key = flags.text('id');

@@ -151,7 +151,7 @@ export function isCiFile(path: string): boolean {
 export function isRepositoryConfig(path: string): boolean {
   const lower = foldCase(path);
   return (
-    /^(\.gitattributes|\.gitmodules|\.lfsconfig|codeowners|\.envrc|\.npmrc|\.yarnrc(\.yml)?|\.pnpmfile\.[cm]?js|bunfig\.toml|\.mcp\.json|opencode\.jsonc?|\.aider\.conf\.ya?ml)$/.test(
+    /^(\.gitattributes|\.gitmodules|\.lfsconfig|\.worktreeinclude|codeowners|\.envrc|\.npmrc|\.yarnrc(\.yml)?|\.pnpmfile\.[cm]?js|bunfig\.toml|\.mcp\.json|opencode\.jsonc?|\.aider\.conf\.ya?ml)$/.test(
       baseName(lower),
     ) ||
     /^skein\.ya?ml$|^\.git-crypt\/|^\.vscode\/(tasks|mcp)\.json$|^\.devcontainer(\/|\.json$)|^\.yarn\/(releases|plugins)\//.test(
