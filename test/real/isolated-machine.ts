@@ -102,6 +102,8 @@ export interface IsolatedMachine extends AsyncDisposable {
   readonly repository: string;
   /** The whole environment of later commands; tests may change it. `skein`, `node` and the agent programs are on its PATH. */
   readonly env: Record<string, string>;
+  /** The words before a command that runs in the namespace as the machine's user. */
+  readonly prefix: readonly string[];
   /** Runs a command in the namespace as the machine's user. Aborting `signal` sends it `stopWith`, by default SIGINT. */
   run(argv: readonly string[], signal?: AbortSignal, stopWith?: NodeJS.Signals): Promise<Finished>;
 }
@@ -166,9 +168,10 @@ export async function isolatedMachine(options: {
     for (const name of Object.keys(env)) if (name.endsWith('_API_KEY')) delete env[name];
     Object.assign(env, model.logins.attach(model.server, MODEL_URL, bin));
   }
+  const asUser = ['setpriv', '--reuid', uid, '--regid', uid, '--clear-groups', '--pdeathsig', 'KILL'];
+  const prefix = ['nsenter', `--net=/proc/${relay.pid}/ns/net`, ...asUser];
   const run = async (argv: readonly string[], signal?: AbortSignal, stopWith: NodeJS.Signals = 'SIGINT'): Promise<Finished> => {
-    const asUser = ['setpriv', '--reuid', uid, '--regid', uid, '--clear-groups', '--pdeathsig', 'KILL'];
-    const child = spawn('nsenter', [`--net=/proc/${relay.pid}/ns/net`, ...asUser, ...argv], {
+    const child = spawn(prefix[0], [...prefix.slice(1), ...argv], {
       cwd: repository,
       env,
       stdio: ['ignore', 'pipe', 'pipe'],
@@ -184,6 +187,7 @@ export async function isolatedMachine(options: {
     home,
     repository,
     env,
+    prefix,
     run,
     [Symbol.asyncDispose]: async () => {
       relay.stdin.end();

@@ -8,6 +8,7 @@ import { BIN } from '../../support/cli.ts';
 export const hasScript = process.platform === 'linux' && spawnSync('script', ['--version']).status === 0;
 export const SKEIN = `'${process.execPath}' '${BIN}'`;
 
+const SEE_MS_MAX = 120_000;
 const ANSWERS = { '\u001B[5n': '\u001B[0n', '\u001B[6n': '\u001B[1;1R' };
 
 export function inTerminal(line: string, cwd: string, env: object, prefix: string[] = []) {
@@ -24,8 +25,13 @@ export function inTerminal(line: string, cwd: string, env: object, prefix: strin
   const ended = once(child, 'close').then(([code]) => ({ code, screen: screen(), raw }));
 
   async function see(pattern: RegExp) {
+    const signal = AbortSignal.timeout(SEE_MS_MAX);
     while (!pattern.test(screen())) {
-      const isOver = await Promise.race([once(child.stdout, 'data').then(() => false), ended.then(() => true)]);
+      const printed = once(child.stdout, 'data', { signal }).then(
+        () => false,
+        () => true,
+      );
+      const isOver = await Promise.race([printed, ended.then(() => true)]);
       if (isOver && !pattern.test(screen())) throw new Error(`${pattern} did not appear in:\n${screen()}`);
     }
     return pattern.exec(screen());

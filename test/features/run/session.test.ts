@@ -12,6 +12,7 @@ import { environment } from './process.ts';
 import { hasScript, inTerminal, SKEIN } from './session-terminal.ts';
 
 const CHECK = "checks: ['! grep -q Broken title.txt']\nevidence: off\n";
+const REPRODUCE = { 'skein.yaml': CHECK.replace('evidence: off', 'reproduce: true') };
 const AS_NOBODY = ['setpriv', '--reuid=65534', '--regid=65534', '--clear-groups', '--'];
 
 function sessionProject({ files = {}, env = {}, asNobody = false } = {}) {
@@ -31,7 +32,7 @@ const NEW_TASK = "-m 'Rename the page (id: mine)' --shell";
 
 describe.skipIf(!canConfine || !hasScript)('in a sandbox (full), a session', { timeout: 400_000 }, () => {
   it('on a new task is confined, follows the terminal, and hands in its edits', async () => {
-    const project = sessionProject({ files: { '.gitignore': '.env*\n', '.worktreeinclude': '.env.test\n' } });
+    const project = sessionProject({ files: { ...REPRODUCE, '.gitignore': '.env*\n', '.worktreeinclude': '.env.test\n' } });
     writeFileSync(join(project.top, '.env.test'), 'included');
     writeFileSync(join(project.top, '.env'), 'private');
     const session = project.open(NEW_TASK);
@@ -110,7 +111,7 @@ describe.skipIf(!canConfine || !hasScript)('in a sandbox (full), a session', { t
   });
 
   it("starts a preset's interactive mode, with the user's flags", async () => {
-    const project = sessionProject();
+    const project = sessionProject({ files: REPRODUCE });
     const program = join(dirname(project.top), 'bin', 'claude');
     mkdirSync(dirname(program));
     writeFileSync(program, '#!/bin/sh\n[ -t 0 ] && echo "started with $*."; read title; echo "$title" >title.txt\n', {

@@ -28,6 +28,7 @@ export class StandaloneSpending {
   /** What the running attempt has reported. */
   #usage: work.AgentUsage | null = null;
   readonly #subject: string;
+  readonly #again: string;
   readonly #attempts: TaskUsage['attempts'][number][] = [];
   readonly #spec: { readonly run: string; readonly agents: work.AgentSpec[]; readonly limits: work.Limits };
   readonly #agent: work.AgentSpec;
@@ -40,9 +41,17 @@ export class StandaloneSpending {
    */
   #hasEntry: boolean;
 
-  /** `subject` names the job in messages, such as `the draft`. */
-  constructor(run: string, subject: string, agent: work.AgentSpec, limits: work.Limits, places: Places) {
+  /** `subject` names the job in messages, such as `the draft`. `again` is the command to which a higher limit is added. */
+  constructor(
+    run: string,
+    subject: string,
+    agent: work.AgentSpec,
+    limits: work.Limits,
+    places: Places,
+    again = 'the same command and',
+  ) {
     this.#subject = subject;
+    this.#again = again;
     this.#spec = { run, agents: [agent], limits };
     this.#agent = agent;
     this.#places = places;
@@ -74,7 +83,7 @@ export class StandaloneSpending {
    * at a time, so that share is reported as the limit of the whole run.
    */
   describeLimit({ share, ...over }: work.Over): string {
-    const wording = { all: this.#subject, again: 'the same command and' };
+    const wording = { all: this.#subject, again: this.#again };
     return formatExceededLimit(share === true ? { ...over, scope: 'run' } : over, this.#spec, wording);
   }
 

@@ -92,7 +92,8 @@ async function runProgram(
   const { places, repository } = site;
   const { passEnv, access, setup, sandbox, checks } = spec;
   const { name: account, limits } = await site.reserve(agent);
-  const spending = new StandaloneSpending(account, 'the session', agent, limits, places);
+  const again = `another session, after skein resume ${spec.run}`;
+  const spending = new StandaloneSpending(account, 'the session', agent, limits, places, again);
   cleanups.push(() => spending.close());
   const budget = unwrap(spending.allot());
 

@@ -66,8 +66,9 @@ function checkUsage(flags: Parsed, surface: Surface, isNew: boolean): void {
   if (isNew && (flags.words.length > 0 || flags.all('message').length > 1)) {
     usage('a session has one task', "name an existing task, or give one -m for a new task's title");
   }
-  if (!isNew && flags.on('shell') && agents.length > 0)
+  if (!isNew && flags.on('shell') && agents.length > 0) {
     usage('a session runs a shell or an agent', 'leave out --shell or --agent');
+  }
   if (!process.stdin.isTTY || !surface.stdout.isTTY) usage('a session needs a terminal', 'run it without a pipe or redirection');
 }
 

@@ -5,6 +5,7 @@ import { clean } from '../../shared/terminal.ts';
 
 /** Ends the modes in which a terminal sends input unasked (mouse, focus, colour scheme, size, keys), and restores the cursor. */
 const RESET = '\u001B[?1000;1002;1003;1004;1006;2004;2026;2031;2048;1l\u001B[<99u\u001B[>4m\u001B[m\u001B[?25h';
+const ENTER_FULL_SCREEN = '\u001B[?1049h';
 const LEAVE_FULL_SCREEN = '\u001B[?1049l';
 const STATUS_QUERY = '\u001B[5n';
 const STATUS_ANSWER = '\u001B[0n';
@@ -27,7 +28,8 @@ export function userTerminal(onClosed: () => void): SessionTerminal {
           .join('\r\n')}\r\n`,
       ),
     write(text) {
-      const [entered, left] = [text.lastIndexOf('\u001B[?1049h'), text.lastIndexOf(LEAVE_FULL_SCREEN)];
+      const entered = text.lastIndexOf(ENTER_FULL_SCREEN);
+      const left = text.lastIndexOf(LEAVE_FULL_SCREEN);
       if (entered !== left) isFullScreen = entered > left;
       stdout.write(text);
     },
