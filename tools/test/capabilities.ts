@@ -74,7 +74,7 @@ const PATTERNS = {
     '{src,test}/features/run/**',
     'test/chaos/{interrupted,kill}',
     'test/manual/{check,guides-runs,reputation,run*,task-files}',
-    'test/real/{acp,agent-memory,agents,attachments,draft,evidence,logins,logs,sandboxes,stop-hook}',
+    'test/real/{acp,agent-memory,agents,attachments,draft,evidence,logins,logs,sandboxes,session,stop-hook}',
     'test/real/{build-caches,editable-installs,edited-tests,hidden-breaks,install-dependencies,maven,scanner}',
     'test/real/{cmake,conflicts,cost-limits,gradle,python-environments,runner-coverage,same-test-file}',
     'test/real/{earlier-version,git,imitated-mac,javascript-runners,land,secrets,services,ssh-worker,applications-guide}',

@@ -137,6 +137,28 @@ describe.skipIf(!canConfine || !hasScript)('in a sandbox (full), a session', { t
   });
 });
 
+it.skipIf(!hasScript)(
+  'on a terminal, a session without a sandbox overwrites no edit that was made in the checkout meanwhile',
+  { timeout: 400_000 },
+  async () => {
+    const project = sessionProject();
+    const session = project.open(`${NEW_TASK} --no-sandbox`);
+    await session.ask('echo Session >title.txt');
+    const checkout = join(project.top, '.skein/checkouts/1/mine');
+    writeFileSync(join(checkout, 'title.txt'), 'Checkout\n');
+    writeFileSync(join(checkout, 'other.txt'), 'Other\n');
+    expect((await project.skein('reply', 'mine')).out).toContain('is open in a session');
+    session.type('exit\r');
+    expect(await session.ended).toMatchObject({ code: 1, screen: expect.stringContaining('cannot be taken') });
+    expect(project.saved('title.txt')).toBe('Checkout\n');
+
+    writeFileSync(join(checkout, 'title.txt'), 'Old title\n');
+    expect((await project.skein('reply', 'mine')).code).toBe(0);
+    expect(project.committed('title.txt')).toBe('Session\n');
+    expect(project.committed('other.txt')).toBe('Other\n');
+  },
+);
+
 it.each([
   [['title', '--shell'], 'a session needs a terminal'],
   [['-m', 'Rename'], 'a session needs a program'],
