@@ -47,7 +47,7 @@ describe.skipIf(!hasPostgres)('with PostgreSQL, a preview', { timeout: 600_000 }
     const project = previewProject({ files, asNobody });
     await project.run(...flags);
     const [first, second] = await Promise.all([project.serve('title'), project.serve('title')]);
-    expect((await visit(first.url)).body).toBe('1|home\n');
+    expect((await visit(first.url)).body, first.output.err).toBe('1|home\n');
     expect((await visit(first.url)).body).toBe('2|home\n');
     expect((await visit(second.url)).body).toBe('1|home\n');
 

@@ -35,7 +35,8 @@ const CONNECTIONS_MAX = 1024;
 
 // The relay's source is passed to `node -e`, so that the sandbox needs no file of this package. On Linux it finds the ports in
 // /proc, without those of the services, which were open before. Elsewhere it tries the expected ones. Without a private network, a
-// port may be another program's, which must not pass for the preview's.
+// port may be another program's, which must not pass for the preview's. The kernel's table may then also skip a row while
+// other programs change it, so sockets are compared by their inodes, and their ports are remembered.
 const INNER = `
 const net = require('net'), fs = require('fs'), [directory, isPrivate, ...named] = process.argv.slice(1), expected = named.map(Number);
 const attempt = (read, fallback) => { try { return read(); } catch { return fallback; } };
@@ -47,12 +48,17 @@ const accepting = async (ports) => (await Promise.all(ports.map(async (port) => 
 const session = (pid) => attempt(() => fs.readFileSync('/proc/' + pid + '/stat', 'utf8').split(') ').pop().split(' ')[3], null);
 const ownFiles = (own = session('self')) => new Set(fs.readdirSync('/proc').filter((pid) => pid > 0 && session(pid) === own)
   .flatMap((pid) => attempt(() => fs.readdirSync('/proc/' + pid + '/fd'), []).map((fd) => attempt(() => fs.readlinkSync('/proc/' + pid + '/fd/' + fd), ''))));
-const ownPorts = () => attempt(() => {
-  const files = isPrivate === 'true' ? null : ownFiles();
+const sockets = new Map(), listeners = () => {
   const rows = ['tcp', 'tcp6'].flatMap((name) => attempt(() => fs.readFileSync('/proc/self/net/' + name, 'utf8'), '').split('\\n'));
-  return rows.map((row) => row.trim().split(/ +/)).filter((row) => row[3] === '0A' && (files?.has('socket:[' + row[9] + ']') ?? true))
-    .map((row) => parseInt(row[1].split(':')[1], 16));
-}, []);
+  return new Map(rows.map((row) => row.trim().split(/ +/)).filter((row) => row[3] === '0A')
+    .map((row) => ['socket:[' + row[9] + ']', parseInt(row[1].split(':')[1], 16)]));
+};
+const ownSockets = () => (isPrivate === 'true' ? new Set(listeners().keys()) : attempt(ownFiles, new Set()));
+const portsSince = (before) => {
+  const own = [...ownSockets()].filter((socket) => !before.has(socket)), all = listeners();
+  for (const socket of own) if (all.has(socket)) sockets.set(socket, all.get(socket));
+  return own.flatMap((socket) => sockets.get(socket) ?? []);
+};
 const offer = () => {
   const near = net.connect({ path: directory + '/preview.sock', allowHalfOpen: true }).on('error', () => {});
   near.once('readable', async () => {
@@ -66,11 +72,11 @@ const offer = () => {
 (async () => {
   const [taken] = await accepting(expected);
   if (taken) return fs.writeSync(1, 'port ' + taken + ' is in use by another program');
-  const before = ownPorts(), reports = net.connect(directory + '/ports.sock').on('error', () => process.exit());
+  const before = ownSockets(), reports = net.connect(directory + '/ports.sock').on('error', () => process.exit());
   fs.writeSync(1, 'ready'); fs.closeSync(1); fs.openSync('/dev/null', 'w');
   offer();
   for (const answered = []; ; await new Promise((done) => setTimeout(done, 250))) {
-    const own = ownPorts().filter((port) => !before.includes(port));
+    const own = portsSince(before);
     if (isPrivate !== 'true') answered.push(...(await accepting(expected.filter((port) => !answered.includes(port)))));
     reports.write([expected[0], ...new Set([...own, ...answered])].join(' ') + '\\n');
   }

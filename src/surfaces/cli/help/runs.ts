@@ -426,7 +426,7 @@ export const REVIEW: Commands = {
     summary: 'Get a checkout, a preview or a shell for a task',
     description: [
       `Prints the path of a git worktree with the task's latest change and its dependencies. \`skein reply\` hands in your edits, which are screened and checked like an agent's. ${NEWEST_WITH_TASK}`,
-      'With `--shell` or `--agent`, you work on the task yourself, in the sandbox and with the private services that an agent gets. When you exit, your edits are handed in.',
+      'With `--shell` or `--agent`, you work on the task yourself, in the sandbox and with the private services that an agent gets. When you exit, your edits are handed in. A session has one task and one agent.',
     ],
     flags: {
       serve: {
