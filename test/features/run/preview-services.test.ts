@@ -44,12 +44,16 @@ describe.skipIf(!hasPostgres)('with PostgreSQL, a preview', { timeout: 600_000 }
     { where: 'without a sandbox', isPossible: true, flags: ['--no-sandbox'] },
   ])('has its own migrated database $where', async ({ isPossible, flags, asNobody }, { expect, skip }) => {
     skip(!isPossible);
-    const project = previewProject({ files, asNobody });
+    // CI's steps run only in the sandbox.
+    const isUnconfined = flags.length > 0;
+    const settings = isUnconfined ? { 'skein.yaml': 'preview: sh migrate.sh && npm start\n' } : {};
+    const project = previewProject({ files: { ...files, ...settings }, asNobody });
     await project.run(...flags);
     const [first, second] = await Promise.all([project.serve('title'), project.serve('title')]);
     expect((await visit(first.url)).body, first.output.err).toBe('1|home\n');
     expect((await visit(first.url)).body).toBe('2|home\n');
     expect((await visit(second.url)).body).toBe('1|home\n');
+    expect(first.output.err.includes("CI's migrations are not run")).toBe(isUnconfined);
 
     first.child.kill('SIGKILL');
     second.child.kill('SIGINT');
@@ -58,6 +62,6 @@ describe.skipIf(!hasPostgres)('with PostgreSQL, a preview', { timeout: 600_000 }
 
     const broken = await project.skein('open', 'lock', '--serve');
     expect(broken.code).toBe(1);
-    expect(broken.err).toMatch(/the earlier step failed: sh migrate\.sh[^]*syntax error/);
+    expect(broken.err).toMatch(isUnconfined ? /syntax error/ : /the earlier step failed: sh migrate\.sh[^]*syntax error/);
   });
 });

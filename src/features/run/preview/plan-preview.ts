@@ -46,6 +46,8 @@ type Server = Omit<ServerCommand, 'role'> & Partial<Pick<ServerCommand, 'role'>>
 
 const IDLE_MINUTES = 30;
 const PYTHON_MANIFESTS = ['manage.py', 'pyproject.toml', 'requirements.txt'];
+const NO_CI_STEPS =
+  "without the full sandbox, CI's migrations are not run and the services stay empty; to run them, add them to preview in skein.yaml";
 const NO_SANDBOX =
   'the run has no sandbox, so the application can use your files and your network, and may listen on any address';
 
@@ -75,6 +77,7 @@ export async function planPreview(
   // The framework's migrations run only where every database that they can reach is the preview's own.
   const isIsolated = spec.sandbox === 'full' && (spec.access?.services.length ?? 0) === 0;
   const notes = spec.sandbox === 'none' ? [NO_SANDBOX] : [];
+  if (spec.sandbox !== 'full' && job !== undefined && !isMigrated) notes.push(NO_CI_STEPS);
   for (const { command } of isIsolated ? [] : migrations) {
     notes.push(`\`${command}\` is not run, because it could reach your own database; to run it, add it to preview in skein.yaml`);
   }
