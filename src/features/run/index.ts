@@ -217,3 +217,7 @@ export {
 export { costLimit, reachedCostLimits, runCostLimit, shownCostLimit } from './plan/cost-limits.ts';
 export type { LandSite } from './delivery/land-site.ts';
 export type { withAcceptedMessages } from './plan/commit-style.ts';
+export type { findScript, SessionTerminal } from './session/terminal-bridge.ts';
+export type { resolveAgents } from './plan/prepare.ts';
+export type { runSession, SessionEnding, SessionOptions, SessionSite } from './session/session.ts';
+export type { sessionAgent, standInAgent } from './session/session-agent.ts';

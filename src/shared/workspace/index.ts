@@ -10,7 +10,7 @@ export {
 } from './environment/credentials.ts';
 export { childEnv, freePort, isSecretName, userPath, toolchainSettings } from './environment/env.ts';
 export { GRADLE_MANIFESTS, gradleHome } from './environment/gradle-home.ts';
-export { copyGrantedFiles, grantedFiles, grantedFilesStamp, ignoredMatching } from './environment/granted-files.ts';
+export { copyGrantedFiles, grantedFiles, grantedFilesStamp, grantsFiles, ignoredMatching } from './environment/granted-files.ts';
 export {
   formatMissingFilesHint,
   type IgnoredFile,

@@ -36,6 +36,7 @@ import { chooseReviewer } from './default-reviewer.ts';
 import { CONVENTIONAL_NOTE, usesConventionalCommits } from './commit-style.ts';
 import { costNotes } from './cost-notes.ts';
 import { checkedAccess, grantedServiceNotes, hiddenLoginNotes } from '../workspace/access.ts';
+import { settingsLeftBehindNotes, withIncludedFiles } from '../workspace/included-files.ts';
 import { mergeAllowances, NO_ALLOWANCES, defaultAllowances, defaultConcurrency } from '../../../platform/default-limits.ts';
 import { planGoalPrograms, wantedGoals } from '../goals/engine/plan-goals.ts';
 import { modelAgentNotes, probeAgent } from './probe-models.ts';
@@ -109,6 +110,8 @@ export async function prepare(
   if (!screening.ok) return screening;
   const access = request.access === undefined ? null : await checkedAccess(request.access, opened.top);
   if (access?.ok === false) return access;
+  const grants = await withIncludedFiles(access?.value, opened.top);
+  if (!grants.ok) return grants;
   const costProblem = unknownCostProblem([...userAgents, ...reviewers.value], request);
   if (costProblem !== null) return { ok: false, problem: costProblem };
 
@@ -259,8 +262,8 @@ export async function prepare(
     ...screening.value,
     ...evidence.value.settings,
     ...(reviewers.value[0] === undefined ? {} : { reviewer: reviewers.value[0] }),
-    ...(access === null ? {} : { access: access.value }),
-    ...(composeServices.length > 0 && { access: { read: [], files: [], services: [], ...access?.value, composeServices } }),
+    ...(grants.value === undefined ? {} : { access: grants.value }),
+    ...(composeServices.length > 0 && { access: { read: [], files: [], services: [], ...grants.value, composeServices } }),
     ...(opened.branch === null ? {} : { baseBranch: opened.branch.replace('refs/heads/', '') }),
     ...(directory === '' ? {} : { directory }),
     ...(request.commitMessage === undefined ? {} : { commitMessage: request.commitMessage }),
@@ -318,6 +321,7 @@ export async function prepare(
     ...costNotes(spec),
     ...(spec.conventionalCommits === true && spec.commitMessage === undefined && ordered.length > 0 ? [CONVENTIONAL_NOTE] : []),
     ...hiddenLoginNotes(spec, process.env),
+    ...(await settingsLeftBehindNotes(spec)),
     ...(identity?.value?.signs === true && sandbox !== 'full' ? [EXPOSED_KEY_NOTE] : []),
     ...opened.notes,
     ...serviceNotes(spec),
@@ -363,7 +367,7 @@ async function sandboxNotes(sandbox: work.RunSpec['sandbox'], refusal: Problem |
   return lacks === '' ? [] : [`sandbox: full: ${lacks}`];
 }
 
-async function resolveAgents(
+export async function resolveAgents(
   choices: readonly AgentChoice[],
   request: RunRequest,
   path: string,
