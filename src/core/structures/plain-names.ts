@@ -30,6 +30,7 @@ const RULE_NAMES: ReadonlyMap<string, string> = new Map(
     'rejected-in-review': 'rejected in review',
     'work-lost': 'work lost',
     'regeneration-failed': 'regeneration failed',
+    'upgrade-failed': 'database upgrade failed',
     forbidden: 'forbidden by policy',
   }),
 );

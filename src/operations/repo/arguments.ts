@@ -65,6 +65,8 @@ const service = is.shape<work.PrivateService>({
   password: upTo(4096),
   rootPassword: upTo(4096),
   database: upTo(4096),
+  timezone: upTo(4096),
+  collation: upTo(4096),
   command: upTo(4096),
   env: variables,
 });

@@ -270,6 +270,17 @@ export interface Pictures {
   readonly list: BlobRef;
 }
 
+/** A step that changes the schema of an empty private `database`, and fails if one of `paths` is made invalid. */
+export interface AppliedMigrations {
+  readonly check: string;
+  readonly database: string;
+  readonly paths: readonly string[];
+  /** Its result on the database that the base's job left. `failed` rejects a change, unless that rewrites a migration of the base. */
+  readonly upgrade: 'passed' | 'failed' | 'untested';
+  /** Absent if the upgrade passed. */
+  readonly why?: string;
+}
+
 /** What `work.check` measures about one change. */
 export interface Measurements extends TestStrength {
   /** Absent if none was asked for. */
@@ -278,12 +289,16 @@ export interface Measurements extends TestStrength {
   readonly reviewer?: ReviewerEvidence;
   /** For a verified change, whether it brings the tests that verify it. Absent if 0.4.0 checked it. */
   readonly verifiedByAuthor?: boolean;
-  /** The first 10 migrations of the change. `check` passed and applies them, on an empty private `database` if that is set. */
+  /** The first 10 migrations of the change. `check` and `database` are those of the first step that applies any. */
   readonly migrations?: {
     readonly paths: readonly string[];
     readonly total: number;
     readonly check?: string;
     readonly database?: string;
+    /** Absent if 0.7.0 checked the change, which told `check` by its name. */
+    readonly applied?: readonly AppliedMigrations[];
+    /** Set if another step may apply them unseen. It says why, or is empty if no check has a private database server. */
+    readonly unobserved?: string;
   };
   /** See `RunSpec`. */
   readonly jobsNotRun?: readonly string[];

@@ -27,6 +27,10 @@ export const PrivateService = Type.Object(
     password: Type.Optional(Text),
     rootPassword: Type.Optional(Text),
     database: Type.Optional(Text),
+    /** Default: UTC. */
+    timezone: Type.Optional(Text),
+    /** The locale by which PostgreSQL sorts text. Default: that of its image. */
+    collation: Type.Optional(Text),
     /** The shell line that starts one of the kind `command`, and the user's variables that lead to it. */
     command: Type.Optional(Text),
     env: Type.Optional(Variables),

@@ -102,6 +102,7 @@ export interface Violation {
     | 'secret'
     | 'rejected-in-review'
     | 'regeneration-failed'
+    | 'upgrade-failed'
     | 'forbidden';
   readonly detail: string;
 }

@@ -81,6 +81,7 @@ export const REVIEW_KINDS = [
   'reproduction',
   'weak-evidence',
   'outside-claim',
+  'edited-migration',
 ] as const;
 export type ReviewKind = (typeof REVIEW_KINDS)[number];
 

@@ -33,6 +33,8 @@ export const JobServiceEntry = Type.Object(
     password: option('Its password. Default: none.', Text),
     'root-password': option("The password of MySQL's `root`. Default: none.", Text),
     database: option('The database that is created. Default: `app`.', Text),
+    timezone: option('The time zone of PostgreSQL or MySQL. Default: `UTC`.', Text),
+    collation: option('The locale by which PostgreSQL sorts text. Default: `en_US.UTF-8`, or `C` for an Alpine image.', Text),
   },
   closed,
 );

@@ -41,7 +41,7 @@ import { measurePictures, type Sides } from './compare-pictures.ts';
 import { runEarlierTests, withReplacedTests } from './earlier-tests.ts';
 import { judgingFiles } from './judging-files.ts';
 import { measureChange } from './measure-change.ts';
-import { describeServices } from './migration-evidence.ts';
+import { examineMigrations } from './migrations/examine-migrations.ts';
 import { type CheckPair, runPreviousTests } from './previous-tests.ts';
 import { Proof } from './prove-change.ts';
 import { reachedExits } from './reached-exits.ts';
@@ -67,19 +67,23 @@ export async function examineChange(
   onProgress: OnProgress,
   showsPictures: boolean,
 ): Promise<Examined> {
+  const { review, rejection, migrations } = await examineMigrations(given, base);
+  if (rejection !== undefined) return { rejection, review, verifiedBy: [], newTests: [], flaky: [], earlier: [] };
+
   const own = await withoutSupersededTests(given);
-  const alone = { runs: own, findings: await findReasonsAndProof(own, onProgress) };
+  const alone = { runs: own, findings: await findReasonsAndProof(own, review, onProgress) };
   const { runs, findings } = (base && (await proveWholeTask(own, base, alone.findings))) ?? alone;
   const { isByAuthor = false, ...examined } = findings;
   const { evidence } = runs.accepted.payload;
   if (evidence === undefined) return examined;
 
-  const services = await describeServices(runs, evidence.parent);
+  const { jobsNotRun = [] } = runs.checks.options.plan?.() ?? {};
   const withMeasurements = (found: work.Measurements): Examined => {
     const isVerified = examined.verifiedBy.length > 0 || found.reproduction?.status === 'passes';
     const measured: work.Measurements = {
       ...found,
-      ...services,
+      ...(jobsNotRun.length > 0 && { jobsNotRun }),
+      ...(migrations && { migrations }),
       ...(isVerified && { verifiedByAuthor: isByAuthor }),
       ...(base?.isShared === false && { isCumulative: true }),
       ...(evidence.earlier?.wasHeld && { wasHeld: true }),
@@ -121,19 +125,23 @@ async function proveWholeTask(
   return { runs, findings: { ...alone, verifiedBy, isByAuthor: whole.isByAuthor === true, newTests: [] } };
 }
 
-async function findReasonsAndProof(runs: TrialRuns, onProgress: OnProgress): Promise<Examined> {
+async function findReasonsAndProof(
+  runs: TrialRuns,
+  known: readonly work.ReviewReason[],
+  onProgress: OnProgress,
+): Promise<Examined> {
   const { accepted } = runs;
   const { single } = accepted.payload;
   // Results that a static analysis tool newly reports as suppressed.
   const suppressed = accepted.compared.flatMap(({ before, after }) => newSuppressions(before, after));
   if (single !== undefined) {
-    return new Examination(runs, single).run(suppressed, onProgress);
+    return new Examination(runs, single).run([...known, ...suppressed], onProgress);
   }
   const lost = accepted.compared.flatMap(({ before, after }) =>
     before === null || isSetAside(before) ? [] : lostTests({ before, after, previous: null }, () => false),
   );
   const { review, earlier } = await runEarlierTests(runs);
-  return { review: [...suppressed, ...lost, ...review], verifiedBy: [], newTests: [], flaky: runs.flaky, earlier };
+  return { review: [...known, ...suppressed, ...lost, ...review], verifiedBy: [], newTests: [], flaky: runs.flaky, earlier };
 }
 
 /** Turns failures of the previous tests into review reasons that name the edited files. */

@@ -66,6 +66,8 @@ export interface Accepted {
 }
 
 export interface Examined {
+  /** Set if the change is rejected after all. */
+  readonly rejection?: Pick<work.CheckResult, 'violations' | 'failure'>;
   readonly review: readonly work.ReviewReason[];
   /** The tests or checks that failed before the change and pass with it. */
   readonly verifiedBy: readonly string[];
@@ -216,6 +218,7 @@ async function judgeRuns(
     },
     (soFar, stage) => rules.onProgress?.(withFindings(soFar), stage),
   );
+  if (examined?.rejection !== undefined) return { ...passed, ...examined.rejection };
 
   // The baseline that applies once this change has landed. It is returned only if it differs from the current baseline.
   const nextBaseline = withEarlier(outcome.compared.flatMap(nextVerdict), examined?.earlier ?? earlier);

@@ -6,6 +6,8 @@ export { Checks, type CoverageProbe, type EditableCheckout, type TreeOfRun } fro
 export { checkConditions, queryNodeVersion } from './conditions.ts';
 export { type ChecksConfig, detectChecks, NO_CHECKS } from './detection/detect.ts';
 export { omissionLines, type PlannedJob } from './jobs/accounts.ts';
+export { sharedServices } from './jobs/job-runner.ts';
+export { type Observation, ObservationError, type ObservedStep, observeJob, type ObserveRequest } from './jobs/observed-job.ts';
 export { EDIT_JEST_CONFIG } from './events/jest-config.ts';
 export { preloadInPython } from './events/python.ts';
 export { shimPrograms } from './events/shims.ts';

@@ -92,7 +92,7 @@ export async function runCheck(spec: work.CheckSpec, checkout: Checkout, options
   const services = spec.job && options.awaitTurn === undefined ? { ...spec.job, env: {}, before: [] } : undefined;
   const job = script === undefined ? spec.job : services;
   const { result, logs } = await withRunnerHooks(
-    { ...spec, command: script?.command ?? spec.command },
+    { ...spec, command: script?.command ?? spec.command, sharesSandbox: options.awaitTurn !== undefined },
     checkout.temp,
     (command) =>
       runInCheckout((script?.variables ?? '') + command, spec.directory, checkout, { ...options, exec, job }, spec.timeout),

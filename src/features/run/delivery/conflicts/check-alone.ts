@@ -20,7 +20,7 @@ export function checkingAlone(places: Places, compose: WorkTable['work.compose']
 
     const { commit, tree } = composed?.ok === true ? composed : { commit: change, ...(await readCommit(io, change, options)) };
     const { single: _single, evidence: _evidence, addedTests: _addedTests, ...plain } = payload;
-    const { violations, untested } = await check({ ...plain, commit, tree, baseline, guards }, io);
+    const { violations, untested } = await check({ ...plain, commit, tree, baseline, guards, parent: base }, io);
     if (violations.length > 0 || untested !== undefined) return { ...result, alone: { passes: false } };
 
     const [onto = base] = (await readCommit(io, payload.commit, options)).parents;

@@ -34,16 +34,18 @@ type Queue = readonly QueuedTask[];
  * a newly passing test or a review reason could not be attributed to one change. So a change is checked alone if:
  * - the run assesses it or it is a follow-up, so that its label counts, or a reviewer wrote tests for it;
  * - it alters checks, has review reasons or an approval, or is a merge;
- * - it combines code with another change's, resolves a conflict, or has a migration;
+ * - it combines code with another change's, resolves a conflict, or may have a migration;
  * - regenerating its derived files failed or needs review;
  * - it may have made a test flaky;
  * - its task has checks of its own, or it may repair a failing or unusable check.
  */
 export function mustCheckAlone(run: work.RunRecord, task: QueuedTask): boolean {
-  const { review = [], approval, files, reviewWithTests } = queuedAttempt(task);
+  const { review = [], approval, files, filesTotal, reviewWithTests } = queuedAttempt(task);
   if (isAssessed(run, task) || (task.spec.continues ?? reviewWithTests) !== undefined) return true;
   if (altersChecks(task) || review.length > 0 || approval !== undefined || task.merge !== undefined) return true;
   if (sidesToCheck(run, task) !== undefined || files.some(({ path }) => isMigration(path))) return true;
+  // The record does not list all files of a large change.
+  if (filesTotal > files.length) return true;
   // Only its own check shows what a change does to the pictures.
   if (task.spec.given && run.baseline?.verdicts.some(({ takesPictures }) => takesPictures)) return true;
   const { regeneration } = task.landing;

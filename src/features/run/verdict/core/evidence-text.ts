@@ -119,13 +119,28 @@ function serviceLines({ migrations, jobsNotRun = [] }: work.Measurements, named:
   const shown = isFull ? jobsNotRun : jobsNotRun.slice(0, named + 1).map((job) => truncate(job, JOB_CHARS_MAX));
   const jobs = shown.map((job) => `not checked: CI's job ${job}`);
   if (shown.length < jobsNotRun.length) jobs.push(`not checked: more of CI's jobs, which skein review lists`);
-  if (migrations === undefined) return jobs;
-  const { paths, total, check, database } = migrations;
-  const names = listed(paths, total, named);
-  if (check === undefined) return [`no check is known to apply ${names}`, ...jobs];
-  return withApplied
-    ? [`${names}: \`${check}\` passed${database === undefined ? '' : ` on an empty ${database}`}`, ...jobs]
-    : jobs;
+  return migrations === undefined ? jobs : [...migrationLines(migrations, named, withApplied), ...jobs];
+}
+
+function migrationLines(migrations: NonNullable<work.Measurements['migrations']>, named: number, withApplied: boolean): string[] {
+  const { paths, total, check, database, applied, unobserved } = migrations;
+  if (applied === undefined) {
+    const names = listed(paths, total, named);
+    if (check === undefined) return [`no check is known to apply ${names}`];
+    return withApplied ? [`${names}: \`${check}\` passed${database === undefined ? '' : ` on an empty ${database}`}`] : [];
+  }
+
+  const lines = applied.flatMap((step) => {
+    const onEmpty = `${listed(step.paths, step.paths.length, named)}: \`${step.check}\` passed on an empty ${step.database}`;
+    if (step.upgrade === 'passed') return withApplied ? `${onEmpty}, and as an upgrade of the base's database` : [];
+    return `${onEmpty}, but the upgrade ${step.upgrade === 'failed' ? 'fails' : 'is untested'}: ${step.why}`;
+  });
+  const rest = paths.filter((path) => !applied.some((step) => step.paths.includes(path)));
+  const names = listed(rest, rest.length, named);
+  if (rest.length > 0 && unobserved === undefined) lines.push(`nothing applied ${names}`);
+  else if (rest.length > 0) lines.push(`no check is known to apply ${names}${unobserved ? `: ${unobserved}` : ''}`);
+  if (total > paths.length) lines.push(`no check is known to apply ${counted(total - paths.length, 'more migration')}`);
+  return lines;
 }
 
 /** For example `3 pictures changed: 2 taken by the change's own tests and 1 image file`. */

@@ -58,6 +58,8 @@ const advice: Readonly<Record<work.Violation['rule'], string>> = {
   secret: 'Remove the secret from the files, and read it from the environment instead.',
   'rejected-in-review': 'Change your work as the review asks.',
   'regeneration-failed': 'Fix what makes the command that regenerates derived files fail.',
+  'upgrade-failed':
+    'Make your migration work on a database that has the earlier migrations and rows, and leave the same schema as on an empty one. It must be ordered after the earlier migrations, and must not edit them.',
   forbidden: 'Undo the edits of files that the named policy does not let agents change.',
 };
 

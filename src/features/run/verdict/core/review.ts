@@ -49,6 +49,7 @@ const RULE_OF_KIND: Readonly<Record<work.ReviewKind, work.Violation['rule']>> = 
   reproduction: 'test-failed',
   'weak-evidence': 'not-mended',
   'outside-claim': 'outside-claim',
+  'edited-migration': 'upgrade-failed',
 };
 /**
  * A change has at most one reason of each of these kinds. Its wording may differ each time that the change is checked, so only

@@ -26,6 +26,8 @@ const WITHOUT_REPLAYS = 'export TURBO_FORCE=true NX_SKIP_NX_CACHE=true; ';
 export interface HookedCheck extends work.CheckSpec {
   /** True if only the first failure matters. Otherwise a known failure would hide the tests after it, so the runners continue. */
   readonly mayStopEarly?: boolean;
+  /** True if its sandbox goes on after it, as that of a step does. */
+  readonly sharesSandbox?: boolean;
 }
 
 /** Calls `run` with the check's command, preceded by the hooks. `logs` has the events of each invocation of a runner. */
@@ -50,7 +52,8 @@ export async function withRunnerHooks<Result>(
     return { result: await run(`. ${singleQuoted(script)}; ${spec.command}`), logs: await readLogs(events) };
   } finally {
     // A program that a step leaves running still loads the hooks. They go with the checkout.
-    if (spec.step === undefined) await rm(scratch, { recursive: true, force: true }).catch(() => undefined);
+    if (spec.step === undefined && spec.sharesSandbox !== true)
+      await rm(scratch, { recursive: true, force: true }).catch(() => undefined);
   }
 }
 

@@ -15,12 +15,13 @@ const SERVICES_MAX = 16;
 const IMAGE_MAX = 300;
 const LOOPBACK = String.raw`localhost|127\.0\.0\.1|0\.0\.0\.0|\[::1\]`;
 
-/** `env` has the container's variables, and `mappings` its published ports, such as `5433:5432`. */
+/** `env` has the container's variables, and `mappings` its published ports, such as `5433:5432`. `command` replaces the image's. */
 export function declareService(
   aliases: readonly string[],
   image: string,
   env: Variables,
   mappings: readonly string[],
+  command: readonly string[] = [],
 ): DeclaredService {
   const product = image.replace(/[:@][^/]*$/, '').replace(/^.*\//, '');
   const kind = findKind((type) => type.image.test(product));
@@ -29,7 +30,8 @@ export function declareService(
   const port = ports.get(type?.port ?? 0) ?? [...ports.values()][0] ?? type?.port ?? 0;
   const ciPort = port <= 65_535 ? port : 0;
 
-  const settings = type?.settings((...names) => names.map((name) => env[name]).find(Boolean));
+  const variable = (...names: string[]): string | undefined => names.map((name) => env[name]).find(Boolean);
+  const settings = type?.settings({ image, command: command.join(' '), variable });
   const shown = image.replaceAll('\0', '').slice(0, IMAGE_MAX);
   const service = { name: serviceName(aliases[0]!), kind: kind ?? 'command', port: ciPort, image: shown, ...settings } as const;
   return { service, aliases, ciPort };

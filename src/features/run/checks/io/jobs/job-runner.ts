@@ -10,8 +10,13 @@ import type { Verdict } from '../verdicts.ts';
 import { JobSandbox } from './job-sandbox.ts';
 
 type Runner = (check: work.CheckSpec, options: RunCheckOptions) => Promise<Verdict>;
-/** Called for each check when its turn has come. `run` starts it. */
+/** Called for each check when its turn has come. `run` starts it, and without that call it is left out. */
 type Observer = (check: work.CheckSpec, run: () => Promise<Verdict>) => Promise<void>;
+
+interface Handlers {
+  readonly run: Runner;
+  readonly observe: Observer;
+}
 
 const PREPARE_MS_MAX = 600_000;
 
@@ -19,7 +24,7 @@ export async function runInOrder(
   checks: readonly work.CheckSpec[],
   checkout: Checkout,
   options: RunCheckOptions,
-  { run, observe }: { readonly run: Runner; readonly observe: Observer },
+  { run, observe }: Handlers,
 ): Promise<void> {
   const groups: work.CheckSpec[][] = [];
   for (const check of checks) {
@@ -35,33 +40,38 @@ export async function runInOrder(
     if (jobs.includes(group)) {
       const files = group === jobs[0] ? saveFiles(snapshot) : restoreFiles(snapshot);
       const start = jobs.length === 1 ? ':' : `cd ${quoted(checkout.directory)} && ${files}`;
-      await runJob(group, start, checkout, options, run, observe);
+      const sandbox = new JobSandbox(options.exec, sharedServices(group), checkout.directory);
+      await runJob(group, start, sandbox, checkout, options, { run, observe });
     } else {
       for (const check of group) await observe(check, () => run(check, options));
     }
   }
 }
 
-/**
- * Every step writes its scripts and hooks before the first one starts. Later, a program that a step has left running could
- * replace one of their directories with a link, and so make Skein write outside the sandbox.
- */
-async function runJob(
-  steps: readonly work.CheckSpec[],
-  start: string,
-  checkout: Checkout,
-  options: RunCheckOptions,
-  run: Runner,
-  observe: Observer,
-): Promise<void> {
-  const { job, directory } = steps.find(({ kind }) => kind === 'tests') ?? steps.at(-1)!;
-  // The user's own services may need the variables that lead to the others.
+/** The services of these steps of one job. The user's own services may need the variables that lead to the others. */
+export function sharedServices(steps: readonly work.CheckSpec[]): work.CheckJob {
+  const { job } = mainStep(steps);
   const addresses = Object.entries(job?.env ?? {}).filter(
     ([name, value]) => value.includes('{port:') && steps.every((step) => step.job?.env[name] === value),
   );
-  const services = { services: job?.services ?? [], env: Object.fromEntries(addresses), before: [] };
-  const sandbox = new JobSandbox(options.exec, services, checkout.directory);
+  return { services: job?.services ?? [], env: Object.fromEntries(addresses), before: [] };
+}
 
+/**
+ * Runs the shell line `start` and then the steps, and closes the sandbox.
+ *
+ * Every step writes its scripts and hooks before the first one starts. Later, a program that a step has left running could
+ * replace one of their directories with a link, and so make Skein write outside the sandbox.
+ */
+export async function runJob(
+  steps: readonly work.CheckSpec[],
+  start: string,
+  sandbox: JobSandbox,
+  checkout: Checkout,
+  options: RunCheckOptions,
+  { run, observe }: Handlers,
+): Promise<void> {
+  const { directory } = mainStep(steps);
   const waiting: { check: work.CheckSpec; turn: PromiseWithResolvers<Exec>; verdict: Promise<Verdict> }[] = [];
   try {
     for (const check of steps) {
@@ -91,6 +101,10 @@ async function runJob(
     for (const { turn } of waiting) turn.resolve(() => Promise.reject(new Error('its job has ended')));
     await Promise.allSettled(waiting.map(({ verdict }) => verdict));
   }
+}
+
+function mainStep(steps: readonly work.CheckSpec[]): work.CheckSpec {
+  return steps.find(({ kind }) => kind === 'tests') ?? steps.at(-1)!;
 }
 
 const LIST_IGNORED = 'git -c core.quotePath=false ls-files --others --ignored --exclude-standard --directory';

@@ -4,7 +4,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { rename, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import type { work } from '../../../../../core/contracts/index.ts';
 import { singleQuoted as quoted } from '../../../../../core/kernel/shell-quote.ts';
 import { afterAwake } from '../../../../../runtime/embedded/awake-clock.ts';
@@ -18,20 +18,42 @@ import { withJob } from '../services/with-job.ts';
 /** Steps have their own limits. */
 const LIFETIME_MS = 7 * 24 * 3_600_000;
 const OUTPUT_BYTES_MAX = 1024 * 1024 * 1024;
+/** Enough for the compressed files of a database. */
+const INSPECT_LIMITS = { timeoutMs: 300_000, keepBytes: 256 * 1024 * 1024, outputBytesMax: 256 * 1024 * 1024 };
 
 export class JobSandbox {
   readonly #exec: Exec;
   readonly #job: work.CheckJob;
   readonly #root: string;
+  readonly #archives: ReadonlyMap<string, Buffer> | undefined;
   /** The options of the first program, which determine what the sandbox shows. */
   #first: ExecOptions | undefined;
   #session: Session | undefined;
 
-  /** `root` is the top of the checkout. */
-  constructor(exec: Exec, job: work.CheckJob, root: string) {
+  /** `root` is the top of the checkout. Set `archives` in order to `inspect` the job. A server with one starts from its files. */
+  constructor(exec: Exec, job: work.CheckJob, root: string, archives?: ReadonlyMap<string, Buffer>) {
     this.#exec = exec;
     this.#job = job;
     this.#root = root;
+    this.#archives = archives;
+  }
+
+  get isRunning(): boolean {
+    return this.#session?.hasEnded === false;
+  }
+
+  /** Has each archive as `NAME.tgz`. Like `instances` and `inspect`, it needs a first program to have run. */
+  get archiveDirectory(): string {
+    return this.#session!.inbox;
+  }
+
+  instances(): Promise<readonly Instance[]> {
+    return this.#session!.instances.promise;
+  }
+
+  /** Runs shell code of Skein's own, and keeps its whole output. */
+  inspect(script: string): Promise<ExecResult> {
+    return this.#session!.run(['/bin/sh', '-c', script], { ...this.#first!, ...INSPECT_LIMITS });
   }
 
   /** Runs a program in the sandbox. If an earlier one has ended that, as by a time-out, it starts again with empty services. */
@@ -39,8 +61,10 @@ export class JobSandbox {
     this.#first ??= options;
     if (this.#session?.hasEnded !== false) {
       await this.close();
-      this.#session = new Session(await createShortTemp('skein-job-'), this.#first);
-      this.#session.start(this.#exec, this.#job, this.#root);
+      const inbox = await createShortTemp('skein-job-');
+      for (const [name, archive] of this.#archives ?? []) await writeFile(join(inbox, `${name}.tgz`), archive);
+      this.#session = new Session(inbox, this.#first);
+      this.#session.start(this.#exec, this.#job, this.#root, this.#archives !== undefined);
     }
     return this.#session.run(argv, options);
   };
@@ -54,44 +78,45 @@ export class JobSandbox {
 class Session {
   hasEnded = false;
   /** Has a script for each program. The sandbox can only read it, so nothing there can redirect what is written to it. */
-  readonly #inbox: string;
+  readonly inbox: string;
   readonly #options: ExecOptions;
   readonly #stop = new AbortController();
   /** Follows each program's output on both streams, with its exit code. */
   readonly #marker = `skein-step-${randomUUID()}`;
   readonly #stdout = new MarkedStream(this.#marker);
   readonly #stderr = new MarkedStream(this.#marker);
-  readonly #instances = Promise.withResolvers<readonly Instance[]>();
+  readonly instances = Promise.withResolvers<readonly Instance[]>();
   #ended!: Promise<ExecResult>;
   #count = 0;
 
   constructor(inbox: string, options: ExecOptions) {
-    this.#inbox = inbox;
+    this.inbox = inbox;
     this.#options = options;
   }
 
-  start(exec: Exec, job: work.CheckJob, root: string): void {
+  start(exec: Exec, job: work.CheckJob, root: string, isInspected: boolean): void {
     const { sandbox, signal } = this.#options;
+    const readable = [...(sandbox?.readable ?? []), this.inbox, ...(isInspected ? [dirname(process.execPath)] : [])];
     const loop = `skein_step=0
 while :; do
-  until [ -e ${quoted(this.#inbox)}/$skein_step ]; do sleep 0.01; done
-  /bin/sh ${quoted(this.#inbox)}/$skein_step </dev/null
+  until [ -e ${quoted(this.inbox)}/$skein_step ]; do sleep 0.01; done
+  /bin/sh ${quoted(this.inbox)}/$skein_step </dev/null
   skein_end="${this.#marker} $?"; echo "$skein_end"; echo "$skein_end" >&2
   skein_step=$((skein_step + 1))
 done`;
-    const withServices = withJob(exec, job, { root, onStart: this.#instances.resolve });
+    const withServices = withJob(exec, job, { root, archives: this.inbox, onStart: this.instances.resolve });
     this.#ended = withServices(['/bin/sh', '-c', loop], {
       ...this.#options,
       timeoutMs: LIFETIME_MS,
       keepBytes: 4096,
       outputBytesMax: OUTPUT_BYTES_MAX,
-      ...(sandbox && { sandbox: { ...sandbox, readable: [...(sandbox.readable ?? []), this.#inbox] } }),
+      ...(sandbox && { sandbox: { ...sandbox, readable } }),
       signal: AbortSignal.any([this.#stop.signal, ...(signal ? [signal] : [])]),
       onStdout: (chunk) => this.#stdout.push(chunk),
       onStderr: (chunk) => this.#stderr.push(chunk),
     }).finally(() => {
       this.hasEnded = true;
-      this.#instances.resolve([]);
+      this.instances.resolve([]);
     });
     this.#ended.catch(() => undefined); // `run` reports it
   }
@@ -114,8 +139,8 @@ done`;
       ),
       `cd ${quoted(cwd)} && exec ${argv.map(quoted).join(' ')}`,
     ];
-    const file = join(this.#inbox, String(this.#count++));
-    await writeFile(`${file}.new`, withPorts(script.join('\n'), await this.#instances.promise));
+    const file = join(this.inbox, String(this.#count++));
+    await writeFile(`${file}.new`, withPorts(script.join('\n'), await this.instances.promise));
     await rename(`${file}.new`, file);
 
     const cancelTimer = afterAwake(timeoutMs, () => exceed('timed-out'));
@@ -139,7 +164,7 @@ done`;
   async close(): Promise<void> {
     this.#stop.abort();
     await this.#ended.catch(() => undefined);
-    await removeTree(this.#inbox).catch(() => undefined);
+    await removeTree(this.inbox).catch(() => undefined);
   }
 }
 

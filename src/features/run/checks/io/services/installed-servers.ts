@@ -5,16 +5,20 @@ import { delimiter, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import type { work } from '../../../../../core/contracts/index.ts';
 import { realPath } from '../../../../../runtime/embedded/paths.ts';
-import { SERVICE_TYPES, type ServiceKind } from './service-table.ts';
+import { postgresCollation, SERVICE_TYPES, type ServiceKind, ZONEINFO } from './service-table.ts';
 
 export interface InstalledServer {
   readonly program: string;
   /** For example `PostgreSQL`, `Valkey` or `MariaDB`. */
   readonly product: string;
   readonly version: string;
+  /** For PostgreSQL on Linux, the installed locales, such as `en_US.UTF-8`. */
+  readonly locales: readonly string[];
 }
 
 const VERSION_MS_MAX = 10_000;
+/** The first version of PostgreSQL in which ICU can provide a database's default collation. */
+const ICU_SINCE = 15;
 /** The extension that an image adds to PostgreSQL, by a word in its name. */
 const EXTENSIONS = { postgis: 'postgis', pgvector: 'vector', timescale: 'timescaledb' };
 
@@ -41,7 +45,8 @@ export function installCommand(kind: ServiceKind): string {
 }
 
 /** Returns a sentence for each way in which the server differs from the service's image. */
-export function imageDifferences({ image }: work.PrivateService, server: InstalledServer): string[] {
+export function imageDifferences(service: work.PrivateService, server: InstalledServer): string[] {
+  const { image, kind } = service;
   if (image === undefined) return [];
   const { product, version, program } = server;
   const major = majorVersion(image);
@@ -58,24 +63,48 @@ export function imageDifferences({ image }: work.PrivateService, server: Install
     ...(isSame ? [] : [`CI uses the image ${image}, and checks get the installed ${product} ${version}`]),
     ...missing.map(([, extension]) => `CI's image ${image} has the extension ${extension}, which the installed ${product} lacks`),
     ...(image.includes('redis-stack') ? [`CI's image ${image} has modules that the installed ${product} may lack`] : []),
+    ...(kind === 'postgres' ? collationDifferences(postgresCollation(service), server) : []),
+    ...(kind === 'mysql' && !existsSync(ZONEINFO)
+      ? [`CI's image ${image} has named time zones, and this machine has no ${ZONEINFO}`]
+      : []),
   ];
+}
+
+function collationDifferences(locale: string, { version, locales }: InstalledServer): string[] {
+  if (locale === 'C.UTF-8' || locales.includes(locale)) return [];
+  const substitute =
+    Number.parseInt(version) >= ICU_SINCE
+      ? "ICU's order if the server has it, which can differ for punctuation"
+      : 'another order, which may put Banana before apple';
+  return [`CI's PostgreSQL sorts text by Linux's locale ${locale}, which is not installed: checks get ${substitute}`];
 }
 
 /** Redis tells its programs apart by their names, so only PostgreSQL's link is followed: `initdb` is beside the real file. */
 function describe(file: string, kind: ServiceKind): Promise<InstalledServer | null> {
   const program = kind === 'postgres' ? (realPath(file) ?? file) : file;
   const query = async (): Promise<InstalledServer | null> => {
-    const { stdout } = await promisify(execFile)(program, ['--version'], { timeout: VERSION_MS_MAX }).catch(() => ({
-      stdout: '',
-    }));
+    const stdout = await outputOf(program, '--version');
     const version = /\d+\.\d+(?:\.\d+)?|\d+(?=beta|rc|devel)/.exec(stdout.replace(program, ''))?.[0];
-    if (version === undefined) described.delete(program);
-    return version === undefined
-      ? null
-      : { program, version, product: /Valkey|MariaDB/.exec(stdout)?.[0] ?? SERVICE_TYPES[kind].title };
+    if (version === undefined) {
+      described.delete(program);
+      return null;
+    }
+    const product = /Valkey|MariaDB/.exec(stdout)?.[0] ?? SERVICE_TYPES[kind].title;
+    return { program, version, product, locales: kind === 'postgres' ? await installedLocales() : [] };
   };
   if (!described.has(program)) described.set(program, query());
   return described.get(program)!;
+}
+
+async function installedLocales(): Promise<string[]> {
+  const names = process.platform === 'linux' ? await outputOf('locale', '-a') : '';
+  return names.split('\n').map((name) => name.replace(/\.utf8$/, '.UTF-8'));
+}
+
+/** Returns '' if the program fails. */
+async function outputOf(program: string, option: string): Promise<string> {
+  const { stdout } = await promisify(execFile)(program, [option], { timeout: VERSION_MS_MAX }).catch(() => ({ stdout: '' }));
+  return stdout;
 }
 
 function isSameProduct({ product }: InstalledServer, image: string): boolean {

@@ -20,6 +20,8 @@ export interface JobStart {
   readonly given: ReadonlySet<string>;
   /** If set, the program starts even without a service. */
   readonly isOptional: boolean;
+  /** See `JobSettings`. */
+  readonly archives?: string | undefined;
 }
 
 /** Each try takes at least 50 ms. */
@@ -66,14 +68,14 @@ export function jobScript(start: JobStart): string {
 
   return [
     AS_USER,
-    ...instances.flatMap((instance) => (instance.service.kind === 'command' ? [] : launch(instance, root))),
+    ...instances.flatMap((instance) => (instance.service.kind === 'command' ? [] : launch(instance, start))),
     ...exports(job.env),
     ...sockets,
     ...clients,
     ...instances.flatMap((instance) => (instance.service.kind === 'command' ? [] : awaitReady(instance, start))),
     // A user's own service may need the others.
     ...instances.flatMap((instance) =>
-      instance.service.kind === 'command' ? [launch(instance, root), awaitReady(instance, start)] : [],
+      instance.service.kind === 'command' ? [launch(instance, start), awaitReady(instance, start)] : [],
     ),
     ...steps,
     '',
@@ -86,9 +88,11 @@ export function withPorts(text: string, instances: readonly Instance[]): string 
 }
 
 /** The outer subshell ends at once, so that the server is no child of the program, which might wait for all of its children. */
-function launch(instance: JobStart['instances'][number], root: string): string {
+function launch(instance: JobStart['instances'][number], { root, archives }: JobStart): string {
   const { service, directory, template, port } = instance;
   const own = quoted(directory);
+  const archive = quoted(archives === undefined ? '' : `${archives}/${service.name}.tgz`);
+  const copy = `if [ -e ${archive} ]; then tar -xozf ${archive}; else cp -R ${quoted(template ?? '')} data; fi && chmod 700 data`;
   const commands =
     service.kind === 'command'
       ? [
@@ -97,8 +101,8 @@ function launch(instance: JobStart['instances'][number], root: string): string {
           `PORT=${port} TMPDIR=${own} /bin/sh -c ${quoted(service.command!.replaceAll('{port}', String(port)))}`,
         ]
       : [
-          `cd ${own} && export LC_ALL=C`,
-          ...(template === null ? [] : [`cp -R ${quoted(template)} data && chmod 700 data`]),
+          `cd ${own} && export LC_ALL=C TZ=${quoted(service.timezone ?? 'UTC')}`,
+          ...(template === null ? [] : [copy]),
           SERVICE_TYPES[service.kind].start(instance),
         ];
   return `: >${own}/log; ( { ${commands.join(' && ')}; : >${own}/ended; } </dev/null >>${own}/log 2>&1 & )`;

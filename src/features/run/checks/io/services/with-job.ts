@@ -22,6 +22,8 @@ export interface JobSettings {
   readonly root: string;
   /** If set, the program starts even without a service, as an agent does. */
   readonly isOptional?: boolean;
+  /** A directory that the program can read. A server for which it has `NAME.tgz` starts from those files. */
+  readonly archives?: string;
   /** Called with the services' ports, before the program starts. */
   readonly onStart?: (instances: readonly Instance[]) => void;
 }
@@ -34,7 +36,7 @@ const CREATE_MS_MAX = 300_000;
 const OUTPUT_BYTES_MAX = 1024 * 1024;
 
 /** Wraps `exec`. If a service cannot be started, the result is `not-started`, and its `error` says why. */
-export function withJob(exec: Exec, job: work.CheckJob, { root, isOptional = false, onStart }: JobSettings): Exec {
+export function withJob(exec: Exec, job: work.CheckJob, { root, isOptional = false, archives, onStart }: JobSettings): Exec {
   return async (argv, options) => {
     const directory = await createDirectory();
     const locks: Lock[] = [];
@@ -58,7 +60,7 @@ export function withJob(exec: Exec, job: work.CheckJob, { root, isOptional = fal
       const script = join(directory, 'start.sh');
       await writeFile(
         script,
-        jobScript({ job, instances, root, directory, isOptional, given: new Set(Object.keys(options.env)) }),
+        jobScript({ job, instances, root, directory, isOptional, archives, given: new Set(Object.keys(options.env)) }),
       );
       const result = await exec(
         afterScript(script, argv, instances),
@@ -108,7 +110,7 @@ async function prepareInstance(site: Site, service: work.PrivateService, port: n
   const create = SERVICE_TYPES[service.kind].create?.(found);
   if (create === undefined) return found;
 
-  const key = verdictKey([server.version, create.replaceAll(instance.directory, '')]);
+  const key = verdictKey([server.version, ...server.locales, create.replaceAll(instance.directory, '')]);
   const template = join(cacheHome(), 'service-templates', `${service.kind}-${key.slice(0, 16)}`);
   if (entryAt(template) === null) await createTemplate(site, found, create, template);
   return { ...found, template };
@@ -126,7 +128,7 @@ async function createTemplate(
   const bare = { cwd: instance.directory, env, ...limits, ...(signal && { signal }) };
   const confined = sandbox === undefined ? bare : { ...bare, sandbox: { mode: sandbox.mode, network: false, writable: [] } };
   const result = await exec(
-    ['/bin/sh', '-c', `${AS_USER}\nexport LC_ALL=C; ${create}`],
+    ['/bin/sh', '-c', `${AS_USER}\nexport LC_ALL=C TZ=UTC; ${create}`],
     withAccess(confined, directory, pathsOf(instance)),
   );
   if (result.exitCode !== 0) {

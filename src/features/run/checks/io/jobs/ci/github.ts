@@ -157,7 +157,8 @@ async function translateRow({ tree, file, workflow }: Call, id: string, job: Tab
     const image = asText(table(service).image ?? service) ?? '';
     // A job in a container reaches a service by its name, on the container's own port.
     const mappings = container ? [] : asTexts(table(service).ports);
-    return image === '' ? [] : { ...declareService([name], image, readVariables(table(service).env, outer), mappings), mappings };
+    const env = readVariables(table(service).env, outer);
+    return image === '' ? [] : { ...declareService([name], image, env, mappings, asTexts(table(service).command)), mappings };
   });
   const services = Object.fromEntries(
     declared.map(({ aliases, mappings, ciPort }) => {

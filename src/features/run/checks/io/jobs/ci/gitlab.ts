@@ -69,7 +69,10 @@ function translateRow(pipeline: Pipeline, name: string, job: Table, row: Table, 
       path.replaceAll('/', '-'),
       path.replaceAll('/', '__'),
     ];
-    return DOCKER_IMAGE.test(image) ? [] : declareService(aliases, image, readVariables(env, table(entry).variables), []);
+    const command = asTexts(table(entry).command);
+    return DOCKER_IMAGE.test(image)
+      ? []
+      : declareService(aliases, image, readVariables(env, table(entry).variables), [], command);
   });
 
   const steps = [

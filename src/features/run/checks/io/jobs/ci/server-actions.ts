@@ -11,6 +11,7 @@ interface ServerAction {
   readonly port?: string;
   readonly env: Readonly<Record<string, string>>;
   readonly defaults?: Variables;
+  readonly command?: readonly string[];
 }
 
 const SERVER_ACTIONS: Readonly<Record<string, ServerAction>> = {
@@ -18,13 +19,13 @@ const SERVER_ACTIONS: Readonly<Record<string, ServerAction>> = {
     kind: 'postgres',
     version: 'postgres-version',
     port: 'port',
-    env: { POSTGRES_USER: 'username', POSTGRES_DB: 'database' },
-    defaults: { database: 'postgres' },
+    env: { POSTGRES_USER: 'username', POSTGRES_PASSWORD: 'password', POSTGRES_DB: 'database' },
+    defaults: { password: 'postgres', database: 'postgres' },
   },
   'harmon758/postgresql-action': {
     kind: 'postgres',
     version: 'postgresql version',
-    env: { POSTGRES_USER: 'postgresql user', POSTGRES_DB: 'postgresql db' },
+    env: { POSTGRES_USER: 'postgresql user', POSTGRES_PASSWORD: 'postgresql password', POSTGRES_DB: 'postgresql db' },
   },
   'mirromutth/mysql-action': {
     kind: 'mysql',
@@ -42,17 +43,24 @@ const SERVER_ACTIONS: Readonly<Record<string, ServerAction>> = {
     version: 'redis-version',
     port: 'redis-port',
     env: { REDIS_PASSWORD: 'redis-password' },
+    command: ['--requirepass', '$REDIS_PASSWORD'],
   },
   'shogo82148/actions-setup-redis': { kind: 'redis', version: 'redis-version', port: 'redis-port', env: {} },
 };
 
 export function serverOfAction(action: string, given: Variables): DeclaredService | undefined {
   if (!Object.hasOwn(SERVER_ACTIONS, action)) return undefined;
-  const { kind, version, port = '', env, defaults } = SERVER_ACTIONS[action]!;
+  const { kind, version, port = '', env, defaults, command } = SERVER_ACTIONS[action]!;
   const inputs = { ...defaults, ...given };
   const inner = SERVICE_TYPES[kind].port;
   const variables = Object.fromEntries(Object.entries(env).map(([variable, input]) => [variable, inputs[input] ?? '']));
-  return declareService([kind], `${kind}:${inputs[version] ?? 'latest'}`, variables, [`${inputs[port] ?? inner}:${inner}`]);
+  return declareService(
+    [kind],
+    `${kind}:${inputs[version] ?? 'latest'}`,
+    variables,
+    [`${inputs[port] ?? inner}:${inner}`],
+    command,
+  );
 }
 
 /** Returns the server if the script does nothing but start a known image in the background, and wait. */
