@@ -16,11 +16,17 @@ const APPLICATION = {
   '.gitignore': 'test-results/\n',
   'package.json': JSON.stringify({
     scripts: {
-      'db:migrate': 'cat migrations/*.sql | psql -Xq -v ON_ERROR_STOP=1 "$DATABASE_URL"',
+      'db:migrate': 'sh migrate.sh',
       start: 'node server.js',
       test: 'node --test',
     },
   }),
+  'migrate.sh': `sql() { psql -XAtq -v ON_ERROR_STOP=1 "$DATABASE_URL" "$@" || exit; }
+sql -c 'create table if not exists applied (name text)'
+for file in migrations/*.sql; do
+  [ -n "$(sql -c "select name from applied where name = '$file'")" ] || sql -f "$file" -c "insert into applied values ('$file')"
+done
+`,
   'migrations/1_notes.sql': "create table notes (title text);\ninsert into notes values ('Buy milk');\n",
   'page.js': `const { execFileSync } = require('node:child_process');
 const query = (sql) => execFileSync('psql', ['-XAtc', sql, process.env.DATABASE_URL]);

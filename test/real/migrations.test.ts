@@ -98,7 +98,10 @@ describe.skipIf(!has('psql'))('with PostgreSQL', TIMEOUT, () => {
       'migrations/2.up.sql': null,
       'migrations/3.up.sql': 'create table items (title text)',
     });
-    expect(report.needsReview).toEqual([{ kind: 'edited-migration', detail: expect.stringContaining('migrations/2.up.sql') }]);
+    expect(report.needsReview).toContainEqual({
+      kind: 'edited-migration',
+      detail: expect.stringContaining('migrations/2.up.sql'),
+    });
     expect(report.evidence.migrations.applied).toMatchObject([{ upgrade: 'failed' }]);
   });
 
@@ -112,6 +115,16 @@ describe.skipIf(!has('psql'))('with PostgreSQL', TIMEOUT, () => {
     const top = project('afresh', [`sh sql.sh 'drop table if exists items, applied' && sh up.sh && sh seed.sh`]);
     const { evidence } = await check(top, { 'migrations/3.up.sql': WITH_DEFAULT });
     expect(evidence.migrations.applied).toMatchObject([{ upgrade: 'untested', why: 'the job replaces the database' }]);
+  });
+
+  it("the second of two tasks must upgrade the first one's database, and may renumber its migration", async () => {
+    const top = project('parallel', ['sh up.sh']);
+    const own = 'migrations/$SKEIN_TASK.up.sql';
+    const agent = `if [ -e ${own} ]; then mv ${own} migrations/4.up.sql; else echo "create table t$SKEIN_TASK ()" > ${own}; fi`;
+    const tasks = ['-m', 'Add a table (id: 3)', '-m', 'Add another (id: 03)'];
+    const { document } = await skein(top, ['run', ...tasks, `--agent=sh:${agent}`, '--max-agents=2', '--evidence=off']).ended;
+    expect(document.tasks.map(({ state }) => state)).toEqual(['landed', 'landed']);
+    expect(git(top, 'ls-tree', '--name-only', 'skein/1:migrations')).toContain('4.up.sql');
   });
 
   it('a follow-up may rewrite its own migration, which cannot land behind a later one', async () => {

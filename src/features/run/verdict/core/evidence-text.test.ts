@@ -22,6 +22,23 @@ describe('evidenceLines', () => {
     ]);
   });
 
+  it('says of each migration how far it was tested', () => {
+    const step = { check: 'make db', database: 'MySQL' };
+    const applied = [
+      { ...step, paths: ['1.sql'], upgrade: 'passed' },
+      { ...step, paths: ['2.sql'], upgrade: 'untested', why: 'the job replaces the database' },
+    ];
+    const migrations = { paths: ['1.sql', '2.sql', '3.sql'], total: 5, applied };
+    expect(evidenceLines({ notMeasured: [], migrations })).toEqual([
+      '1.sql: `make db` passed on an empty MySQL',
+      "1.sql: the upgrade of the base's database passed",
+      '2.sql: `make db` passed on an empty MySQL',
+      "2.sql: the upgrade of the base's database is untested: the job replaces the database",
+      'nothing applied 3.sql',
+      'no check is known to apply 2 more migrations',
+    ]);
+  });
+
   it('says nothing about a change without code', () => {
     const none = { hunks: trials(0), mutants: trials(0), notMeasured: [{ what: 'lines', why: 'no coverage tool' }] };
     expect(evidenceLines(none)).toEqual([]);

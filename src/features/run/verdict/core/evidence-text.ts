@@ -131,9 +131,11 @@ function migrationLines(migrations: NonNullable<work.Measurements['migrations']>
   }
 
   const lines = applied.flatMap((step) => {
-    const onEmpty = `${listed(step.paths, step.paths.length, named)}: \`${step.check}\` passed on an empty ${step.database}`;
-    if (step.upgrade === 'passed') return withApplied ? `${onEmpty}, and as an upgrade of the base's database` : [];
-    return `${onEmpty}, but the upgrade ${step.upgrade === 'failed' ? 'fails' : 'is untested'}: ${step.why}`;
+    const files = listed(step.paths, step.paths.length, named);
+    const onEmpty = withApplied ? [`${files}: \`${step.check}\` passed on an empty ${step.database}`] : [];
+    const upgrade = `${files}: the upgrade of the base's database`;
+    if (step.upgrade === 'passed') return withApplied ? [...onEmpty, `${upgrade} passed`] : [];
+    return [...onEmpty, `${upgrade} ${step.upgrade === 'failed' ? 'fails' : 'is untested'}: ${step.why}`];
   });
   const rest = paths.filter((path) => !applied.some((step) => step.paths.includes(path)));
   const names = listed(rest, rest.length, named);

@@ -19,6 +19,8 @@ interface Base {
   readonly job: DatabaseJob;
 }
 
+const ERROR_MESSAGE = /(?:error|exception)(?: (?:\d+|near)[^:]{0,40})?: +\S/i;
+
 /**
  * Tests often delete the rows of a seed step when they end. So if tests follow the step, the database from before them is tried
  * too, and first, because it costs little.
@@ -68,7 +70,7 @@ async function upgradeFrom(runs: TrialRuns, { job, onEmpty }: ApplyingStep, base
   const run = async (): Promise<Upgrade> => {
     const { steps } = await observe(runs, runs.accepted.payload.tree, { ...job, from: left.copy });
     const { verdict, after } = steps.at(-1)!;
-    if (isWorse(runs, onEmpty.verdict, verdict)) return { status: 'failed', problems: [verdict.cause], verdict };
+    if (isWorse(runs, onEmpty.verdict, verdict)) return { status: 'failed', problems: [describeFailure(verdict)], verdict };
 
     const { tables } = steps[0]!.before;
     if (tables.length > 0 && !tables.some((table) => after.tables.includes(table)))
@@ -97,6 +99,12 @@ async function upgradeFrom(runs: TrialRuns, { job, onEmpty }: ApplyingStep, base
 export function asUntested(error: unknown): Upgrade & { readonly status: 'untested' } {
   if (error instanceof ObservationError) return { status: 'untested', why: error.message, mayRecover: true };
   throw error;
+}
+
+/** The database's own message says more than an exit code or the name of a test. */
+function describeFailure({ status, tail, cause }: Verdict): string {
+  const message = status === 'red' ? tail.split('\n').find((line) => ERROR_MESSAGE.test(line)) : undefined;
+  return message?.trim() ?? cause;
 }
 
 function untested(why: string): Upgrade {
