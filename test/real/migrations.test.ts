@@ -98,10 +98,12 @@ describe.skipIf(!has('psql'))('with PostgreSQL', TIMEOUT, () => {
       'migrations/2.up.sql': null,
       'migrations/3.up.sql': 'create table items (title text)',
     });
-    expect(report.needsReview).toContainEqual({
-      kind: 'edited-migration',
-      detail: expect.stringContaining('migrations/2.up.sql'),
-    });
+    expect(report.needsReview).toEqual([
+      {
+        kind: 'edited-migration',
+        detail: expect.stringContaining('migrations/2.up.sql'),
+      },
+    ]);
     expect(report.evidence.migrations.applied).toMatchObject([{ upgrade: 'failed' }]);
   });
 

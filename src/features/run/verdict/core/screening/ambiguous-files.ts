@@ -10,7 +10,17 @@
  * - `words`: the words in the check commands, which show what tools run.
  */
 import { type CheckUse, isTooling } from './check-scripts.ts';
-import { baseName, isCiFile, isCode, isDocument, isLockFile, isManifest, isRepositoryConfig, isTestFile } from './file-roles.ts';
+import {
+  baseName,
+  definesSchema,
+  isCiFile,
+  isCode,
+  isDocument,
+  isLockFile,
+  isManifest,
+  isRepositoryConfig,
+  isTestFile,
+} from './file-roles.ts';
 import { isToolConfig } from './tool-config.ts';
 
 /** Directories that unambiguously contain tests. */
@@ -40,7 +50,7 @@ export function mayBeCode(path: string, use: CheckUse): boolean {
  * test helper.
  */
 export function mayAffectChecks(path: string, use: CheckUse): boolean {
-  if (isTestFile(path) || isManifest(path) || isLockFile(path)) return false;
+  if (isTestFile(path) || isManifest(path) || isLockFile(path) || definesSchema(path)) return false;
   if (use.operands.has(path) || /(^|\/)(build\.rs|\.npmrc|\.yarnrc(\.yml)?|bunfig\.toml)$|(^|\/)node_modules\//.test(path)) {
     return true;
   }
@@ -52,7 +62,10 @@ export function mayAffectChecks(path: string, use: CheckUse): boolean {
  * `prices.csv` and `data/`. Returns none for a file that cannot contain a test's expected values.
  */
 export function referencesTo(path: string): string[] {
-  if ([isCode, isTestFile, isManifest, isLockFile, isCiFile, isRepositoryConfig].some((is) => is(path)) || path.includes('\n')) {
+  if (
+    [isCode, isTestFile, isManifest, isLockFile, isCiFile, isRepositoryConfig, definesSchema].some((is) => is(path)) ||
+    path.includes('\n')
+  ) {
     return [];
   }
   const directories = path

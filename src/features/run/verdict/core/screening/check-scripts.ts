@@ -3,7 +3,7 @@
  * determine their result. Screening uses this to notice when a change edits its own checks. The code does no I/O: its generators
  * yield a path and are resumed with that file's text.
  */
-import { baseName, parentDirectory, isCode, isManifest, isTestFile } from './file-roles.ts';
+import { baseName, definesSchema, parentDirectory, isCode, isManifest, isTestFile } from './file-roles.ts';
 import { simpleCommands } from './shell-commands.ts';
 import { isToolConfig, type ToolWords } from './tool-config.ts';
 
@@ -56,7 +56,7 @@ export function* traceChecks(commands: readonly CheckCommand[], files: readonly 
 
 /** Whether the file is a script or configuration of the checks. Manifests are excluded, because they are compared by content. */
 export function definesCheck(path: string, use: CheckUse): boolean {
-  return !isManifest(path) && (use.files.has(path) || isToolConfig(path, use.words));
+  return !isManifest(path) && !definesSchema(path) && (use.files.has(path) || isToolConfig(path, use.words));
 }
 
 /** Whether the path's name marks it as development tooling. */

@@ -77,6 +77,11 @@ export function isMigrationSnapshot(path: string): boolean {
   return MIGRATION_SNAPSHOT.test(foldCase(path));
 }
 
+/** These belong to the product even if only tests or checks read them, so their previous versions judge no change. */
+export function definesSchema(path: string): boolean {
+  return isMigration(path) || (isMigrationSnapshot(path) && !isTestFile(path));
+}
+
 /** Maps each lock file to the manifests that it is generated from. */
 const LOCK_FILES: ReadonlyMap<string, readonly string[]> = new Map([
   ['package-lock.json', ['package.json']],

@@ -1,4 +1,6 @@
 import { expect, it } from 'vitest';
+import { mayAffectChecks, referencesTo } from './ambiguous-files.ts';
+import { definesCheck } from './check-scripts.ts';
 import { isMigration, isMigrationSnapshot } from './file-roles.ts';
 
 const MIGRATIONS = [
@@ -50,3 +52,13 @@ it('recognizes the migrations of common tools, and nothing beside them', () => {
 it('recognizes the snapshots that migration tools generate', () => {
   expect([...MIGRATIONS, ...SNAPSHOTS, ...OTHERS].filter(isMigrationSnapshot)).toEqual(SNAPSHOTS);
 });
+
+it.each(['drizzle/meta/_journal.json', 'db/structure.sql', 'migrations/1_notes.sql'])(
+  '%s is no part of a check that reads it',
+  (path) => {
+    const use = { files: new Set([path]), operands: new Set([path]), callers: new Set(), words: null };
+    expect(definesCheck(path, use)).toBe(false);
+    expect(mayAffectChecks(path, use)).toBe(false);
+    expect(referencesTo(path)).toEqual([]);
+  },
+);
