@@ -297,7 +297,7 @@ export interface Measurements extends TestStrength {
     readonly database?: string;
     /** Absent if 0.7.0 checked the change, which told `check` by its name. */
     readonly applied?: readonly AppliedMigrations[];
-    /** Set if another step may apply them unseen. It says why, or is empty if no check has a private database server. */
+    /** Set if another step may apply them unseen. It says why, or is empty if the checks may have a database that is no private server. */
     readonly unobserved?: string;
   };
   /** See `RunSpec`. */

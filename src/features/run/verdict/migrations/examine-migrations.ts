@@ -47,8 +47,8 @@ export async function examineMigrations(runs: TrialRuns, task: TaskBase | null):
     return { ...step, upgrade: upgrade.status, why: truncate(why, DETAIL_MAX) };
   });
   const first = applied[0] && { check: applied[0].check, database: applied[0].database };
-  // Without a server, the tests may have a database that Skein cannot see, such as one in memory.
-  const isComplete = unobserved === undefined && jobs.some(({ server }) => server !== null);
+  // The checks may have a database that Skein cannot see: one in memory, or a server of the user's.
+  const isComplete = unobserved === undefined && !runs.checks.usesServices && jobs.some(({ server }) => server !== null);
   const migrations = {
     paths: tried.files.map(({ path }) => path),
     total: changed.files.length,

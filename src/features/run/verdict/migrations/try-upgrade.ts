@@ -73,8 +73,8 @@ async function upgradeFrom(runs: TrialRuns, { job, onEmpty }: ApplyingStep, base
     if (isWorse(runs, onEmpty.verdict, verdict)) return { status: 'failed', problems: [describeFailure(verdict)], verdict };
 
     const { tables } = steps[0]!.before;
-    if (tables.length > 0 && !tables.some((table) => after.tables.includes(table)))
-      return untested('the job replaces the database');
+    const isReplaced = tables.length > 0 && !tables.some((table) => after.tables.includes(table));
+    if (isReplaced) return untested('the job replaces the database');
     const problems = schemaDifferences({ ...schemas, upgraded: after.schema });
     return problems.length === 0 ? { status: 'passed' } : { status: 'failed', problems, verdict };
   };

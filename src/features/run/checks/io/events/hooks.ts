@@ -52,8 +52,8 @@ export async function withRunnerHooks<Result>(
     return { result: await run(`. ${singleQuoted(script)}; ${spec.command}`), logs: await readLogs(events) };
   } finally {
     // A program that a step leaves running still loads the hooks. They go with the checkout.
-    if (spec.step === undefined && spec.sharesSandbox !== true)
-      await rm(scratch, { recursive: true, force: true }).catch(() => undefined);
+    const hasEnded = spec.step === undefined && spec.sharesSandbox !== true;
+    if (hasEnded) await rm(scratch, { recursive: true, force: true }).catch(() => undefined);
   }
 }
 
