@@ -121,9 +121,9 @@ describe.skipIf(!has('psql'))('with PostgreSQL', TIMEOUT, () => {
 
   it("the second of two tasks must upgrade the first one's database, and may renumber its migration", async () => {
     const top = project('parallel', ['sh up.sh', 'npm test']);
-    const own = 'migrations/$SKEIN_TASK.up.sql';
-    const agent = `if [ -e ${own} ]; then mv ${own} migrations/4.up.sql; else echo "create table t$SKEIN_TASK ()" > ${own}; fi`;
-    const tasks = ['-m', '3 (id: first)', '-m', '03 (id: second)'];
+    const own = 'migrations/$id.up.sql';
+    const agent = `id=$(node -p 'require(process.env.SKEIN_TASK_FILE).id'); if [ -e ${own} ]; then mv ${own} migrations/4.up.sql; else echo "create table t$id ()" > ${own}; fi`;
+    const tasks = ['-m', 'Add a table (id: 3)', '-m', 'Add another (id: 03)'];
     const { document } = await skein(top, ['run', ...tasks, `--agent=sh:${agent}`, '--max-agents=2', '--evidence=off']).ended;
     expect(document.tasks.map(({ state }) => state)).toEqual(['landed', 'landed']);
     expect(git(top, 'ls-tree', '--name-only', 'skein/1:migrations')).toContain('4.up.sql');

@@ -77,7 +77,7 @@ const PATTERNS = {
     'test/real/{acp,agent-memory,agents,attachments,draft,evidence,logins,logs,sandboxes,stop-hook}',
     'test/real/{build-caches,editable-installs,edited-tests,hidden-breaks,install-dependencies,maven,scanner}',
     'test/real/{cmake,conflicts,cost-limits,gradle,python-environments,runner-coverage,same-test-file}',
-    'test/real/{earlier-version,git,imitated-mac,javascript-runners,land,secrets,services,ssh-worker,applications-guide}',
+    'test/real/{earlier-version,git,imitated-mac,javascript-runners,land,migrations,secrets,service-images,services,ssh-worker,applications-guide}',
     'test/real/{go-events,python-events,build-tools}',
     'examples/delegation/**',
   ],

@@ -26,6 +26,7 @@ export { isOutage, attemptVerdict } from '../history/core/attempt-verdict.ts';
 export { ATTEMPTS_MAX } from './record-size.ts';
 export { withStandings } from '../history/core/standings.ts';
 export { flagChange } from '../verdict/core/screening/screen.ts';
+export { droppedObjects, schemaDifferences } from '../verdict/core/schema-differences.ts';
 export { newSuppressions } from '../verdict/core/scanner-results.ts';
 export {
   type ParsedTasks,

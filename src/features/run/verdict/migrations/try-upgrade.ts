@@ -70,7 +70,8 @@ async function upgradeFrom(runs: TrialRuns, { job, onEmpty }: ApplyingStep, base
   const run = async (): Promise<Upgrade> => {
     const { steps } = await observe(runs, runs.accepted.payload.tree, { ...job, from: left.copy });
     const { verdict, after } = steps.at(-1)!;
-    if (isWorse(runs, onEmpty.verdict, verdict)) return { status: 'failed', problems: [describeFailure(verdict)], verdict };
+    if (isWorse(runs, onEmpty.verdict, verdict))
+      return { status: 'failed', problems: [await describeFailure(runs, verdict)], verdict };
 
     const { tables } = steps[0]!.before;
     const isReplaced = tables.length > 0 && !tables.some((table) => after.tables.includes(table));
@@ -102,9 +103,9 @@ export function asUntested(error: unknown): Upgrade & { readonly status: 'untest
 }
 
 /** The database's own message says more than an exit code or the name of a test. */
-function describeFailure({ status, tail, cause }: Verdict): string {
-  const message = status === 'red' ? tail.split('\n').find((line) => ERROR_MESSAGE.test(line)) : undefined;
-  return message?.trim() ?? cause;
+async function describeFailure({ io }: TrialRuns, { status, output, cause }: Verdict): Promise<string> {
+  const lines = status === 'red' && output !== null ? String(await io.blobs.get(output)).split('\n') : [];
+  return lines.find((line) => ERROR_MESSAGE.test(line))?.trim() ?? cause;
 }
 
 function untested(why: string): Upgrade {
