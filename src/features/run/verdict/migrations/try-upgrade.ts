@@ -70,8 +70,9 @@ async function upgradeFrom(runs: TrialRuns, { job, onEmpty }: ApplyingStep, base
   const run = async (): Promise<Upgrade> => {
     const { steps } = await observe(runs, runs.accepted.payload.tree, { ...job, from: left.copy });
     const { verdict, after } = steps.at(-1)!;
-    if (isWorse(runs, onEmpty.verdict, verdict))
+    if (isWorse(runs, onEmpty.verdict, verdict)) {
       return { status: 'failed', problems: [await describeFailure(runs, verdict)], verdict };
+    }
 
     const { tables } = steps[0]!.before;
     const isReplaced = tables.length > 0 && !tables.some((table) => after.tables.includes(table));
