@@ -7,6 +7,8 @@ export { checkConditions, queryNodeVersion } from './conditions.ts';
 export { type ChecksConfig, detectChecks, NO_CHECKS } from './detection/detect.ts';
 export { entryPoints } from './detection/built-packages.ts';
 export { omissionLines, type PlannedJob } from './jobs/accounts.ts';
+export { sharedServices } from './jobs/job-runner.ts';
+export { type Observation, ObservationError, type ObservedStep, observeJob, type ObserveRequest } from './jobs/observed-job.ts';
 export { EDIT_JEST_CONFIG } from './events/jest-config.ts';
 export { preloadInPython } from './events/python.ts';
 export { shimPrograms } from './events/shims.ts';

@@ -6,14 +6,11 @@ import type { ExitCode, Reply, Surface } from '../../../shared/surface.ts';
 import { clean, wrap } from '../../../shared/terminal.ts';
 import { chosenTask } from '../chosen-task.ts';
 
-const NEW_TASK_FLAGS = ['check', 'no-sandbox'];
-
 export async function openCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const isNew = flags.all('message').length > 0;
-  const misplaced = NEW_TASK_FLAGS.find((name) => flags.on(name) || flags.all(name).length > 0);
-  if (misplaced !== undefined && !isNew) {
-    const what = `--${misplaced} applies only to a new task, because an existing one keeps the settings of its run`;
-    throw new ProblemError({ kind: 'usage', what, next: `leave out --${misplaced}` });
+  if (flags.all('check').length > 0 && !isNew) {
+    const what = '--check applies only to a new task, because an existing one keeps the checks of its run';
+    throw new ProblemError({ kind: 'usage', what, next: 'leave out --check' });
   }
   if (isNew || flags.on('shell') || flags.all('agent').length > 0) {
     return (await import('../open-session.ts')).sessionCommand(flags, surface);

@@ -63,9 +63,14 @@ export async function readComposeServices(tree: Tree, files: readonly string[], 
     const ports = all('ports').map((entry) =>
       fill(asText(entry) ?? asTexts([table(entry).published, table(entry).target]).join(':')),
     );
+    // The application may get the password from the user's own file, which differs from the sample.
+    const isPasswordOpen = !envFile?.endsWith('.env') && /\$|\.env/.test(JSON.stringify([all('environment'), all('env_file')]));
+    if (isPasswordOpen) settings.POSTGRES_HOST_AUTH_METHOD = 'trust';
+
     const image = fill(all('image').at(-1));
+    const command = asTexts(parts.findLast((part) => 'command' in part)?.command).map(fill);
     services.push({
-      ...declareService([name], image, settings, ports),
+      ...declareService([name], image, settings, ports, command),
       name,
       isBuilt: image === '' || all('build').length > 0,
       isPublished: ports.length > 0,
