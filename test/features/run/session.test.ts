@@ -163,7 +163,7 @@ it.each([
   [['title', '--shell'], 'a session needs a terminal'],
   [['-m', 'Rename'], 'a session needs a program'],
   [['title', '-m', 'Rename', '--shell'], 'a session has one task'],
-  [['title', '--shell', '--no-sandbox'], 'applies only to a new task'],
+  [['title', '--shell', '--check', 'true'], 'applies only to a new task'],
 ])('refuses skein open %j', { timeout: 60_000 }, async (args, message) => {
   const { code, out } = await sessionProject().skein('open', ...args);
   expect(code).toBe(2);
