@@ -304,6 +304,7 @@ export const FUNCTIONS: Readonly<Record<string, () => Example>> = {
   readCard: () => ['card'],
   forgetMemory: () => [{ home: 'absent' }],
   rekeyMemory: () => [{ home: 'absent' }, 'passphrase'],
+  hasFullSandbox: () => [],
   hostAddress: () => ['shop', 'till'],
   allHosts: () => ['shop'],
   loadPolicy: () => ['absent', 0],

@@ -51,26 +51,24 @@ async function application(name, { hasUrl = true, steps = undefined } = {}) {
 }
 
 describe.skipIf(!has('psql'))('with PostgreSQL', TIMEOUT, () => {
-  it.each([[[]], [['--no-sandbox']]])(
-    "only a valid migration is ready, and the developer's server is left alone %j",
-    async (flags) => {
-      const { top, developer } = await application(`migrations${flags.length}`);
-      const agent = `sh migrate.sh && ${SQL} -c 'drop table notes' && echo "alter table notes $SKEIN_TASK;" > "migrations/2_$SKEIN_TASK.sql"`;
-      const tasks = ['-m', 'add body text (id: valid)', '-m', 'add colum color txet (id: invalid)'];
-      const { document } = await skein(top, [
-        'run',
-        ...tasks,
-        `--agent=sh:${agent}`,
-        '--max-agents=2',
-        '--max-attempts=1',
-        ...flags,
-      ]).ended;
+  it("only a valid migration is ready, and the developer's server is left alone", async () => {
+    const { top, developer } = await application('migrations');
+    const agent = `sh migrate.sh && ${SQL} -c 'drop table notes' && echo "alter table notes $SKEIN_TASK;" > "migrations/2_$SKEIN_TASK.sql"`;
+    const tasks = ['-m', 'add body text (id: valid)', '-m', 'add colum color txet (id: invalid)'];
+    const { document } = await skein(top, ['run', ...tasks, `--agent=sh:${agent}`, '--max-agents=2', '--max-attempts=1']).ended;
 
-      expect(document.tasks.map(({ state }) => state)).toEqual(['landed', 'open']);
-      expect(document.tasks[0].evidence.migrations).toMatchObject({ total: 1, check: 'sh migrate.sh', database: 'PostgreSQL' });
-      expect(developer.visits).toBe(0);
-    },
-  );
+    expect(document.tasks.map(({ state }) => state)).toEqual(['landed', 'open']);
+    expect(document.tasks[0].evidence.migrations).toMatchObject({ total: 1, check: 'sh migrate.sh', database: 'PostgreSQL' });
+    expect(developer.visits).toBe(0);
+  });
+
+  it('without a sandbox, listed checks and agents get a server on a free port', async () => {
+    const { top, developer } = await application('free-port');
+    const flags = ['--agent=sh:sh migrate.sh && touch file', '--check=sh migrate.sh', '--no-sandbox'];
+    const { code, out } = await skein(top, ['run', '-m', 'Add a file', ...flags]).ended;
+    expect(code, out).toBe(0);
+    expect(developer.visits).toBe(0);
+  });
 
   it("an application with a fixed port never reaches the developer's server", async () => {
     const { top, developer } = await application('fixed-port', { hasUrl: false });

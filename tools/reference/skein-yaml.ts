@@ -119,7 +119,7 @@ export function skeinYamlPage(): string {
     table(HEAD, rows(services!.items!.anyOf![1]!)),
     '## preview',
     'A command, or a mapping with these keys. See [Previews](preview.md).',
-    table(HEAD, rows(preview!.anyOf![1]!)),
+    table(HEAD, [...rows(preview!.anyOf![1]!), ...rows(preview!.anyOf![1]!.properties!.processes!.items!, 'processes.')]),
     '## regenerate',
     table(HEAD, rows(regenerate!)),
     '## sandbox',

@@ -36,7 +36,7 @@ it.each([
   [{ files: ['*.secret'] }, 'missing', 'matches no git-ignored file'],
   [{ files: ['untracked.txt'] }, 'missing', 'must be added to .gitignore'],
   [{ services: ['65536'] }, 'usage', 'from 1 to 65535'],
-  [{ services: ['db.example.invalid:5432'] }, 'usage', 'cannot reach other hosts'],
+  [{ services: ['db.example.invalid:5432'] }, 'usage', 'for this machine only'],
   [{ services: ['./db.sock'] }, 'missing', 'start the service first'],
   [{ services: ['./.env'] }, 'usage', 'is not a Unix socket'],
 ])("rejects an invalid path or service in the sandbox's access settings, with the reason (%#)", async (given, kind, words) => {
