@@ -48,6 +48,7 @@ export async function writeBundle(): Promise<string[]> {
   const bundle = await rolldown(input);
   try {
     const modules = chunksIn(await bundle.generate({ ...OUTPUT, preserveModules: true }));
+    assertInstallable(modules);
     const groups = groupModules(modules, entries);
 
     const codeSplitting = { includeDependenciesRecursively: false, groups: [{ name: (id: string) => groups.get(id) }] };
@@ -62,10 +63,16 @@ const chunksIn = ({ output }: RolldownOutput): OutputChunk[] => output.filter((f
 
 function isExternal(specifier: string, importer: string | undefined): boolean {
   if (importer === undefined || specifier.startsWith('.') || isAbsolute(specifier)) return false;
-  return (
-    isBuiltin(specifier) ||
-    !(BUNDLED_PACKAGES.includes(specifier.replace(/\/.*/, '')) || relative('.', importer).includes('node_modules/'))
-  );
+  if (isBuiltin(specifier)) return true;
+  const name = /^(?:@[^/]+\/)?[^/]+/.exec(specifier)![0];
+  return !BUNDLED_PACKAGES.includes(name) && !relative('.', importer).includes('node_modules/');
+}
+
+/** A checkout has every development dependency, so only an installed package would fail on such an import. */
+function assertInstallable(chunks: readonly OutputChunk[]): void {
+  const imported = chunks.flatMap(({ imports }) => imports).filter((path) => !isBuiltin(path) && !path.endsWith('.js'));
+  const bundled = imported.find((path) => BUNDLED_PACKAGES.some((name) => `${path}/`.startsWith(`${name}/`)));
+  if (bundled !== undefined) throw new Error(`${bundled} must be in the bundle, because the package does not install it`);
 }
 
 /** Gives each module the `import.meta.url` that it would have as a file of its own, so that paths relative to it hold. */

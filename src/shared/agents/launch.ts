@@ -14,6 +14,7 @@ import { homedir } from 'node:os';
 import { dirname, isAbsolute, join } from 'node:path';
 import type { work } from '../../core/contracts/index.ts';
 import type { Sandbox } from '../../runtime/embedded/exec.ts';
+import { localRegistryPorts } from '../workspace/environment/credentials.ts';
 import { claimsFromStart } from './task-directory.ts';
 import { serializeAcpJob, acpClientCommand, acpReadablePaths } from './acp/agent.ts';
 import { copyAttachments } from './attachments.ts';
@@ -157,7 +158,9 @@ export async function prepareLaunch(
     mode: payload.sandbox,
     writable: [workspace, scratch, temp, ...state.writable],
     network: agent.network,
-    ports: agent.network ? modelServerPorts(agent, preset, baseEnv, payload.repository) : [],
+    ports: agent.network
+      ? [...modelServerPorts(agent, preset, baseEnv, payload.repository), ...localRegistryPorts(baseEnv, payload.repository)]
+      : [],
     ...(readable.length === 0 ? {} : { readable }),
     ...(hidden.length === 0 ? {} : { hidden }),
     // Paths inside `writable` whose changes the full sandbox discards.

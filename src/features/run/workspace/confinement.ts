@@ -13,7 +13,7 @@ import { basename, join } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
 import { ActivityError } from '../../../runtime/embedded/activity.ts';
 import { warmCaches } from '../../../shared/workspace/environment/build-caches.ts';
-import { localRegistryPorts, withoutSecrets } from '../../../shared/workspace/environment/credentials.ts';
+import { withoutSecrets } from '../../../shared/workspace/environment/credentials.ts';
 import type { Sandbox } from '../../../runtime/embedded/exec.ts';
 import type { ActivityIo, Places } from '../../../runtime/embedded/index.ts';
 import { realPath, within } from '../../../runtime/embedded/paths.ts';
@@ -76,7 +76,7 @@ export function confiner({
         writable: [...requested.writable, ...own.writable],
         layers: [...(requested.layers ?? []), ...dependencyLayers(repository, found, places, requested), ...warm.layers],
         caches: [...(requested.caches ?? []), ...own.layers, ...warm.caches],
-        ports: [...(requested.ports ?? []), ...ports, ...(requested.network ? localRegistryPorts(process.env, repository) : [])],
+        ports: [...(requested.ports ?? []), ...ports],
         sockets: [...(requested.sockets ?? []), ...sockets],
       };
       const env = { ...(requested.mode === 'full' ? publicNpmSettings(view.hidden, store) : {}), ...own.env, ...warm.env };

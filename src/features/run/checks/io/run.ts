@@ -9,7 +9,7 @@ import { truncate } from '../../../../core/kernel/truncate.ts';
 import { isErrorOutsideTests } from '../../../../core/protocol/runs/completion.ts';
 import type { Blobs } from '../../../../runtime/embedded/blobs.ts';
 import type { Exec, ExecResult, Sandbox } from '../../../../runtime/embedded/exec.ts';
-import { registryConfiguration } from '../../../../shared/workspace/environment/credentials.ts';
+import { localRegistryPorts, registryConfiguration } from '../../../../shared/workspace/environment/credentials.ts';
 import { childEnv, freePort } from '../../../../shared/workspace/environment/env.ts';
 import { languageEnv } from '../../../../shared/workspace/environment/languages.ts';
 import { editableHook, installHookCommand } from '../../../../shared/workspace/environment/languages-editable.ts';
@@ -172,6 +172,7 @@ export async function runInCheckout(
       writable: [checkout.directory, checkout.temp],
       ...(readable.length === 0 ? {} : { layers, readable }),
       network: options.network ?? false,
+      ports: options.network === true ? localRegistryPorts(options.env, checkout.source) : [],
       home: env.HOME!, // older tools keep state in HOME: nyc, coverage, browsers
     },
     signal: options.signal,

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { createShortTemp } from '../../../../runtime/embedded/short-temp.ts';
 import { ActivityError } from '../../../../runtime/embedded/activity.ts';
 import { removeAll } from '../../../../runtime/embedded/paths.ts';
-import { registryConfiguration, withoutSecrets } from '../credentials.ts';
+import { localRegistryPorts, registryConfiguration, withoutSecrets } from '../credentials.ts';
 import { childEnv } from '../env.ts';
 import { type DependencyProblem, type InstallContext, dependencyProblem } from './request.ts';
 
@@ -85,6 +85,7 @@ export async function runPackageManager(request: InstallContext, tool: PackageMa
         layers: caches,
         home: userHome(request),
         network: tool.network,
+        ports: tool.network ? localRegistryPorts(request.env, request.repository) : [],
       },
       ...(request.signal === undefined ? {} : { signal: request.signal }),
     });
