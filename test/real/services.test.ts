@@ -105,6 +105,7 @@ describe.skipIf(!has('psql'))('with PostgreSQL', TIMEOUT, () => {
       `--agent=sh:${agent}`,
       '--max-attempts=1',
       '--evidence=off',
+      '--check=sh migrate.sh',
       '--no-sandbox',
     ]);
     await vi.waitFor(() => expect(spawnSync('pgrep', ['-xf', 'sleep 611']).status).toBe(0), { timeout: 120_000, interval: 200 });

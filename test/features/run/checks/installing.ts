@@ -5,6 +5,7 @@ import { mkdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { type DependencyRequest, provideDependencies } from '../../../../src/shared/workspace/environment/tree-dependencies.ts';
+import { localRegistryPorts } from '../../../../src/shared/workspace/environment/credentials.ts';
 import { moduleLayers } from '../../../../src/shared/workspace/environment/dependency-layers.ts';
 import type { Exec } from '../../../../src/runtime/embedded/exec.ts';
 import { detectSandbox } from '../../../../src/runtime/embedded/supervisor/sandbox.ts';
@@ -71,7 +72,7 @@ export async function userWith(files: Readonly<Record<string, string>>, variable
       const caches = moduleLayers(clone);
       if (caches.length === 0) return sh(line, clone, found.env);
       const sandbox = { mode, writable: [clone, home], readable: [repository.home, repository.top], caches, network: true };
-      return runInSandbox(line, clone, sandbox, { ...env, ...found.env });
+      return runInSandbox(line, clone, { ...sandbox, ports: localRegistryPorts(env, repository.top) }, { ...env, ...found.env });
     };
     return { ...found, clone, run };
   };
