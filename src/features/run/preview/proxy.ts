@@ -34,12 +34,14 @@ const TRANSLATED_RESPONSE = /^(?:text\/(?:html|css|javascript|event-stream)|appl
 const TRANSLATED_REQUEST = /^application\/(?:json|x-www-form-urlencoded)\b/i;
 /** A request's body is translated in memory, because many servers need its length in advance. */
 const TRANSLATED_BYTES_MAX = 1024 * 1024;
+const PROBE_MS_MAX = 10_000;
 
 export class PreviewProxy {
   readonly #options: ProxyOptions;
   readonly #addresses = new Addresses(`preview-${randomBytes(12).toString('hex')}.localhost`);
   readonly #servers: Server[] = [];
   readonly #open = new Set<Duplex>();
+  readonly #hostNames = new Map<number, Promise<string>>();
 
   constructor(options: ProxyOptions) {
     this.#options = options;
@@ -155,13 +157,35 @@ export class PreviewProxy {
     return Buffer.from(this.#addresses.forApplication(await readText(incoming.setEncoding('latin1'))), 'latin1');
   }
 
+  /** An application that lists its hosts, as Django's ALLOWED_HOSTS does, may have only the address and not the name. */
+  #hostName(port: number): Promise<string> {
+    const isRefused = async (name: string): Promise<boolean> => {
+      const socket = await this.#options.connect(port);
+      const signal = AbortSignal.timeout(PROBE_MS_MAX);
+      const probe = request({ method: 'OPTIONS', headers: { host: `${name}:${port}` }, signal, createConnection: () => socket });
+      const [{ statusCode }] = (await once(probe.end(), 'response').finally(() => socket.destroy())) as [IncomingMessage];
+      return statusCode === 400;
+    };
+    const choose = async (): Promise<string> =>
+      (await isRefused('localhost')) && !(await isRefused('127.0.0.1')) ? '127.0.0.1' : 'localhost';
+    if (!this.#hostNames.has(port))
+      this.#hostNames.set(
+        port,
+        choose().catch(() => 'localhost'),
+      );
+    return this.#hostNames.get(port)!;
+  }
+
   async #forward(port: number, incoming: IncomingMessage, replaced: IncomingHttpHeaders): Promise<ClientRequest> {
     // A compressed response could not be translated.
     const headers = { ...incoming.headers, 'accept-encoding': 'identity', ...replaced };
     const { method, url: path = '/' } = incoming;
     const { forApplication } = this.#addresses;
     const target = this.#options.isLocalhost(port)
-      ? { path: forApplication(path), headers: { ...translateHeaders(headers, forApplication), host: `localhost:${port}` } }
+      ? {
+          path: forApplication(path),
+          headers: { ...translateHeaders(headers, forApplication), host: `${await this.#hostName(port)}:${port}` },
+        }
       : { path, headers };
 
     const socket = await this.#options.connect(port);

@@ -88,7 +88,7 @@ describe.skipIf(mode !== 'full')('jobs in a sandbox (full)', TIMEOUT, () => {
   });
 
   it('go on if a few tests need the network, also after a step that does', async () => {
-    const online = testFile('downloads', "await fetch('https://downloads.test')");
+    const online = testFile('downloads', "await (await import('node:dns/promises')).lookup('downloads.test')");
     const files = { 'online.test.mjs': `${online}test('passes', () => {});` };
     const top = project('online', { ci: job(['node -e "process.exit(1)"', 'node --test']) }, files);
     expect((await run(top, ['bad', 'good'])).ready).toEqual(['good']);

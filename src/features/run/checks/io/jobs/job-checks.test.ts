@@ -444,3 +444,10 @@ it("a step runs in the change's checkout, and not in that of the base", async ()
   expect(run).toEqual(['npm test']);
   expect(omitted).toContain('runs in a checkout of another');
 });
+
+it('a job with secrets that runs only after a merge is left out, unless it tests', async () => {
+  const afterMerge = (run) => ({ on: 'push', jobs: { later: job([run], { env: { URL: '${{ secrets.URL }}' } }) } });
+  const detectWith = (run) => detect({ ...github(['npm test']), '.github/workflows/later.yml': afterMerge(run) });
+  expect((await detectWith('./migrate')).omitted).toContain('runs only after a merge');
+  expect((await detectWith('npm run test:api')).run).toContain('npm run test:api');
+});

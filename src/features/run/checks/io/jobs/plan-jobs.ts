@@ -52,6 +52,7 @@ export const OWN_ENVIRONMENTS = 'installs environments of its own, which needs t
 export const NOT_LISTED = 'the listed checks replace it';
 /** Such a variable may be the program of a later step. */
 const EXPORTED_WORD = /^echo "?(\w+)=([\w-]+)"? *>> *"?\$GITHUB_ENV/gm;
+const ONLY_DEPLOYS = 'runs only after a merge, with secrets, and has no tests or linters';
 const NEEDS_SANDBOX = 'needs the full sandbox';
 const NO_PROGRAMS: StepPrograms = { commands: [], kind: 'findings', hasRunner: false, onlyInstalls: false, onlyPrints: false };
 
@@ -62,7 +63,13 @@ export async function sortJobs(site: JobSite): Promise<SortedJob[]> {
     const steps = job.skip === undefined ? await sortSteps(job, site) : [];
     const isUsed = steps.some(({ fate }) => fate === 'runs');
     const services = await provideServices(isUsed ? job : { ...job, services: [] }, site);
-    const obstacle = job.skip ?? services.obstacle ?? (site.isIsolated || !isUsed ? undefined : NEEDS_SANDBOX);
+    // Its steps would wait for servers that the secrets name, and then judge nothing.
+    const deploys =
+      job.isPrivileged === true &&
+      isUsed &&
+      steps.every(({ programs }) => programs === NO_PROGRAMS || programs.kind === 'build' || programs.onlyInstalls);
+    const obstacle =
+      job.skip ?? (deploys ? ONLY_DEPLOYS : services.obstacle) ?? (site.isIsolated || !isUsed ? undefined : NEEDS_SANDBOX);
     const isReplaced = site.isListed && (job.file !== 'skein.yaml' || job.skip !== undefined);
     jobs.push({ job, services, steps, obstacle: isReplaced ? NOT_LISTED : obstacle });
   }

@@ -31,6 +31,8 @@ interface Call {
 }
 
 const WORKFLOW_FILE = /^\.(?:github|gitea|forgejo)\/workflows\/[^/]+\.ya?ml$/;
+/** Every job has the token. */
+const SECRET = /\bsecrets\.(?!GITHUB_TOKEN\b)/;
 /** GitHub's own limit. */
 const CALL_DEPTH_MAX = 10;
 
@@ -52,6 +54,10 @@ export async function githubJobs(tree: Tree): Promise<TranslatedJob[]> {
       for (const github of events) {
         if (found.some(({ skip }) => skip === undefined)) break;
         found = await translateJob({ tree, file, workflow, github, inputs: {}, depth: 0 }, id);
+        const isAfterMerge = hasPullRequests && github.event_name === 'push';
+        if (isAfterMerge && SECRET.test(JSON.stringify([workflow.env, table(workflow.jobs)[id]]))) {
+          found = found.map((job) => ({ ...job, isPrivileged: true }));
+        }
       }
       const trigger = events.length === 0 ? otherTrigger(triggers, table(table(workflow.jobs)[id])) : undefined;
       jobs.push(...(trigger === undefined ? found : [leftOutJob(id, file, `starts only on ${trigger}`)]));

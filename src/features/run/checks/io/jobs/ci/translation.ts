@@ -18,6 +18,8 @@ export interface TranslatedJob extends work.Job {
   readonly omitted: readonly Omission[];
   /** The jobs whose files it downloads, by name. */
   readonly inputs?: readonly string[];
+  /** Whether it is given secrets and runs only after a merge, although other jobs run before. */
+  readonly isPrivileged?: boolean;
 }
 
 export const WORKSPACE = '{path:workspace}';
