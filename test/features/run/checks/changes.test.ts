@@ -21,14 +21,15 @@ const FILES = {
 };
 
 describe('a change to code alone', () => {
-  it('costs one checkout and one run, and nothing when it is checked again', async () => {
+  it('costs one checkout and one run, and neither when it is checked again', async () => {
     const { change, started } = await project(FILES);
     const result = await change({ 'notes.txt': 'x' }, { altersChecks: false });
     expect(outcome(result)).toEqual([]);
     expect(result.next).toBeUndefined();
-    expect(started).toEqual(['git', 'git', 'sh test/all.sh']); // the first git looks for new tags
+    // The first git looks for new tags, and the last two for migrations.
+    expect(started).toEqual(['git', 'git', 'sh test/all.sh', 'git', 'git']);
     await change({ 'notes.txt': 'x' }, { altersChecks: false });
-    expect(started).toEqual([]);
+    expect(started).toEqual(['git', 'git']);
   });
 
   it('is verified by a test that it fixes, which later changes must then pass', async () => {

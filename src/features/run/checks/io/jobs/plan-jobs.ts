@@ -75,7 +75,13 @@ export async function sortJobs(site: JobSite): Promise<SortedJob[]> {
   }
 
   const ordered = jobs.map((job) => withInputs(job, jobs)).toSorted((a, b) => Number(hasTests(a)) - Number(hasTests(b)));
-  markRepetitions(ordered.filter(({ obstacle }) => obstacle === undefined));
+  const kept = ordered.filter(({ obstacle }) => obstacle === undefined);
+  markRepetitions(kept);
+
+  if (site.written.some(({ from }) => from !== undefined)) {
+    const unwritten = kept.filter(({ job, steps }) => job.file !== 'skein.yaml' && steps.some(({ fate }) => fate === 'runs'));
+    site.notes.push(...unwritten.map(({ job }) => `CI's job ${job.name} is not in skein.yaml, so it runs as CI defines it`));
+  }
   return ordered;
 }
 

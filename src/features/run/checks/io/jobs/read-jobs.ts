@@ -37,12 +37,6 @@ export async function readJobs(tree: Tree, written: readonly work.Job[], notes: 
   for (const { name, from, skip } of added) {
     if ((from ?? skip) !== undefined) notes.push(`skein.yaml names the job ${name}, which CI does not have`);
   }
-  if (written.some(({ from }) => from !== undefined)) {
-    const unwritten = jobs.filter(
-      ({ file, skip, steps }) => file !== 'skein.yaml' && skip === undefined && steps.some(({ run }) => run !== ''),
-    );
-    notes.push(...unwritten.map(({ name }) => `CI's job ${name} is not in skein.yaml, so it runs as CI defines it`));
-  }
   return [...jobs, ...added.flatMap((own) => (own.skip === undefined ? { ...own, file: 'skein.yaml', omitted: [] } : []))];
 }
 
