@@ -134,7 +134,7 @@ describe.skipIf(!has('psql'))('with PostgreSQL', TIMEOUT, () => {
     const agent = `if [ -e migrations/3.up.sql ]; then name=labels; else name=tags; fi; echo "create table $name ()" > migrations/3.up.sql`;
     await skein(top, ['run', '-m', 'Add tags (id: tags)', `--agent=sh:${agent}`, '--max-attempts=1', '--evidence=off']).ended;
     const { out } = await skein(top, ['reply', 'tags', '-m', 'Call them labels']).ended;
-    expect(String(git(top, 'show', 'skein/1:migrations/3.up.sql')), out).toContain('labels');
+    expect(git(top, 'show', 'skein/1:migrations/3.up.sql'), out).toContain('labels');
 
     write(top, { 'migrations/4.up.sql': WITH_DEFAULT });
     git(top, 'add', 'migrations');

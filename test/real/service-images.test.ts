@@ -12,7 +12,7 @@ const TIMEOUT = { timeout: 300_000 };
 
 /** Runs each line as a step, on a machine in another time zone, and returns those that do not print their expected output. */
 async function mismatches(name, services, expected) {
-  const steps = Object.entries(expected).map(([line, output]) => ({ run: `${line} 2>&1 | grep -F '${output}'` }));
+  const steps = Object.entries(expected).map(([line, output]) => ({ run: `${line} 2>&1 | grep -F '${String(output)}'` }));
   const top = repository(name, { '.github/workflows/ci.yml': stringify({ on: 'push', jobs: { test: { services, steps } } }) });
   writeFileSync(join(top, 'change'), '');
   const { document, out } = await skein(top, ['check', '--evidence=off', '--pass-env=TZ'], { TZ: 'Asia/Tokyo' }).ended;

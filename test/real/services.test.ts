@@ -17,7 +17,7 @@ const TEST = `import { execSync } from 'node:child_process';
 import test from 'node:test';
 test('has notes', () => void execSync(${JSON.stringify(`${SQL} -c 'select title from notes'`)}));\n`;
 
-async function application(name, { hasUrl = true, steps = undefined } = {}) {
+async function application(name, { hasUrl = true, steps } = {}) {
   const developer = {
     visits: 0,
     stop: () => once(server.close(), 'close'),

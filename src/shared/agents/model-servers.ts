@@ -40,7 +40,7 @@ function settingsFiles({ state, endpointFiles }: Preset, env: Env, repository: s
     if (path.startsWith('./')) return join(repository, path);
     if (path.startsWith('$')) return env[path.slice(1)] ? resolve(repository, env[path.slice(1)]!) : [];
     if (/^[~/]/.test(path)) return resolveStatePath({ paths: [path] }, env);
-    const folders = state.filter(({ preserved = [] }) => preserved.includes(path) || preserved.includes('.'));
+    const folders = state.filter(({ preserved }) => preserved.includes(path) || preserved.includes('.'));
     return folders.map((folder) => join(resolveStatePath(folder, env), path));
   });
 }

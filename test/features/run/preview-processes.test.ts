@@ -69,7 +69,10 @@ describe.skipIf(!canConfine || executable === undefined)(
       page = await browser.newPage();
       await page.goto(ready.url);
     }, 240_000);
-    afterAll(() => Promise.all([browser?.close(), developer.close()]), 60_000);
+    afterAll(async () => {
+      developer.close();
+      await browser?.close();
+    }, 60_000);
 
     it('shows each of two previews with its own API', async () => {
       const other = await browser.newPage();

@@ -168,11 +168,12 @@ export class PreviewProxy {
     };
     const choose = async (): Promise<string> =>
       (await isRefused('localhost')) && !(await isRefused('127.0.0.1')) ? '127.0.0.1' : 'localhost';
-    if (!this.#hostNames.has(port))
+    if (!this.#hostNames.has(port)) {
       this.#hostNames.set(
         port,
         choose().catch(() => 'localhost'),
       );
+    }
     return this.#hostNames.get(port)!;
   }
 

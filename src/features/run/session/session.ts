@@ -62,10 +62,14 @@ export async function runSession(site: SessionSite, view: RunView, id: string, o
   const loan = await lendCheckout(site, view.run, task);
   try {
     const cleanups: Cleanup[] = [];
-    const running = runProgram(site, view, task, loan, scopes, options, cleanups).finally(async () => {
-      for (const cleanup of cleanups.toReversed()) await cleanup();
-    });
-    const ended = await running.catch(async (error: unknown): Promise<Ended> => {
+    const runAndCleanUp = async (): Promise<Ended> => {
+      try {
+        return await runProgram(site, view, task, loan, scopes, options, cleanups);
+      } finally {
+        for (const cleanup of cleanups.toReversed()) await cleanup();
+      }
+    };
+    const ended = await runAndCleanUp().catch(async (error: unknown): Promise<Ended> => {
       if (error instanceof ProblemError) throw error;
       const halt = await site.halts.refusal(scopes);
       if (halt !== null) return { reason: 'stopped', detail: `halted: ${halt.details[0] ?? halt.what}` };

@@ -24,7 +24,7 @@ export interface TerminalSize {
 export interface SessionTerminal {
   size(): TerminalSize;
   /** Prints one of Skein's own lines. */
-  note(text: string): void;
+  readonly note: (text: string) => void;
   write(text: string): void;
   /** Takes over the keyboard. The returned function restores the terminal, and discards the input that is still arriving. */
   attach(onKeys: (keys: Buffer) => void, onResize: () => void): () => Promise<void>;
