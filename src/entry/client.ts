@@ -4,7 +4,7 @@
 export { createClient, type HttpClient, type PendingApproval } from '../features/fleet/client/http-client.ts';
 export type { ClientOptions } from '../features/fleet/client/http-transport.ts';
 export type { MemoryPage, MemoryQuery } from '../features/fleet/users/token-types.ts';
-export type { MessageId, ResultOptions, SendOptions } from '../features/flow/index.ts';
+export type { MessageId, ResultOptions, SendOptions } from '../features/fleet/engine/index.ts';
 export type * from './message-types.ts';
 
 export * from './errors.ts';

@@ -21,7 +21,13 @@ export type {
 } from '../features/fleet/topics/types.ts';
 export { connectFleet, type ConnectOptions } from '../features/fleet/client/connect-fleet.ts';
 export type { FleetClient } from '../features/fleet/client/connect.ts';
-export { Ask, Broadcast, Delegate, type OperatorTask, type OperatorText } from '../features/flow/definition/member-rules.ts';
+export {
+  Ask,
+  Broadcast,
+  Delegate,
+  type OperatorTask,
+  type OperatorText,
+} from '../features/fleet/engine/definition/member-rules.ts';
 export { person, type PersonOptions } from '../features/fleet/mesh/gather/person.ts';
 export type { MemberToken, MemberTokenOptions, UserToken } from '../features/fleet/users/token-types.ts';
 export type { ClusterEvent, ClusterOptions, Labels } from '../features/fleet/cluster/options.ts';
@@ -32,7 +38,7 @@ export {
   type FlagOptions,
   type FlagValue,
   type ReadFlagOptions,
-} from '../features/flow/definition/flag.ts';
+} from '../features/fleet/engine/definition/flag.ts';
 export type { FlagControl, FlagStatus, SetFlagOptions } from '../features/fleet/flags/control.ts';
 export type { ForgetUserOptions } from '../features/memory/index.ts';
 export type { UserReport } from '../features/fleet/users/report-types.ts';
@@ -59,18 +65,18 @@ export {
   type Turn,
   type Flow,
   type FlowOptions,
-} from '../features/flow/open.ts';
+} from '../features/fleet/engine/open.ts';
 export type {
   /** A message with its id, its contract type and the ids of what caused it. */
   FlowMessage,
-} from '../features/flow/core/index.ts';
-export type { FlowOutput } from '../features/flow/open.ts';
+} from '../features/fleet/engine/core/index.ts';
+export type { FlowOutput } from '../features/fleet/engine/open.ts';
 export type {
   /** Queue lengths, counts, latencies and canary state of a flow. */
   FlowStatus,
-} from '../features/flow/core/index.ts';
-export type { CanaryOptions, AgentRelease } from '../features/flow/open.ts';
-export { DeadlockError } from '../features/flow/failures.ts';
+} from '../features/fleet/engine/core/index.ts';
+export type { CanaryOptions, AgentRelease } from '../features/fleet/engine/open.ts';
+export { DeadlockError } from '../features/fleet/engine/failures.ts';
 export type {
   AgentContext,
   Step,
@@ -108,12 +114,12 @@ export type {
   FlowDefinition,
   AgentRuntime,
   FlowEvent,
-} from '../features/flow/index.ts';
-export type { SendOptions, SpendReport } from '../features/flow/index.ts';
+} from '../features/fleet/engine/index.ts';
+export type { SendOptions, SpendReport } from '../features/fleet/engine/index.ts';
 export type { TraceContext } from '../core/ports/index.ts';
-export { aiUsage, type TokenPrice } from '../features/flow/definition/usage.ts';
-export type { ApprovalRequest } from '../features/flow/approvals/approval-store.ts';
-export type { ModelUsage } from '../features/flow/definition/usage.ts';
+export { aiUsage, type TokenPrice } from '../features/fleet/engine/definition/usage.ts';
+export type { ApprovalRequest } from '../features/fleet/engine/approvals/approval-store.ts';
+export type { ModelUsage } from '../features/fleet/engine/definition/usage.ts';
 
 // # Messages and streams
 export type * from './message-types.ts';

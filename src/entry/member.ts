@@ -12,7 +12,7 @@ export type {
   MemberResult,
 } from '../features/fleet/remote/types.ts';
 export type { AnswerContext, JoinedMesh } from '../features/fleet/mesh/members/join-types.ts';
-export type { ActionContext } from '../features/flow/index.ts';
+export type { ActionContext } from '../features/fleet/engine/index.ts';
 
 // # Keys
 export type { KeyStorage } from '../features/fleet/keys/key-storage.ts';

@@ -1,7 +1,7 @@
 /** `skein/mesh`: act on many agents at once, and gather their answers. */
 
 // # Mesh
-export type { ActingOptions, ActionContext, ActionHandlers } from '../features/flow/index.ts';
+export type { ActingOptions, ActionContext, ActionHandlers } from '../features/fleet/engine/index.ts';
 export { joinMesh } from '../features/fleet/mesh/members/join.ts';
 export type { AnswerContext, JoinedMesh, JoinMeshOptions } from '../features/fleet/mesh/members/join-types.ts';
 export type {
@@ -19,8 +19,14 @@ export type {
   CascadePhase,
   CascadeResult,
   HandlerGatherOptions,
-} from '../features/flow/definition/mesh-types.ts';
-export { Ask, Broadcast, Delegate, type OperatorTask, type OperatorText } from '../features/flow/definition/member-rules.ts';
+} from '../features/fleet/engine/definition/mesh-types.ts';
+export {
+  Ask,
+  Broadcast,
+  Delegate,
+  type OperatorTask,
+  type OperatorText,
+} from '../features/fleet/engine/definition/member-rules.ts';
 export type {
   AnswerGroup,
   MemberFailure,

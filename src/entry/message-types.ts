@@ -15,7 +15,7 @@ export type {
   StreamEvent,
   StreamOptions,
   UserView,
-} from '../features/flow/index.ts';
+} from '../features/fleet/engine/index.ts';
 export type { MessageMetadata } from '../core/structures/message-metadata.ts';
 export type {
   MemberToken,

@@ -10,13 +10,13 @@ export {
   type FlowReplayed,
   /** A message for which the replayed agent behaved differently. */
   type FlowDifference,
-} from '../features/flow/testing/replay.ts';
+} from '../features/fleet/engine/testing/replay.ts';
 export {
   fuzzAgent,
   /** The result of `fuzzAgent`. */
   type Fuzzed,
   /** A sequence of messages on which an agent failed or was not deterministic. */
   type FuzzFinding,
-} from '../features/flow/testing/fuzz.ts';
+} from '../features/fleet/engine/testing/fuzz.ts';
 
 export * from './contracts-and-errors.ts';

@@ -2,7 +2,7 @@
  * Finds and decides approval requests: messages that a policy holds until a person approves or rejects them. The requests are
  * grouped by flow, the engine that runs a fleet's agents.
  */
-import { type DeliveredDecision, findApproval, openDecider } from '../features/flow/approvals/approval-store.ts';
+import { type DeliveredDecision, findApproval, openDecider } from '../features/fleet/engine/approvals/approval-store.ts';
 import { ProblemError, unwrap } from '../platform/problem.ts';
 import type { Deployment } from './deployment.ts';
 import type { StoredApprovals, Signer } from './types.ts';

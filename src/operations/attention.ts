@@ -3,7 +3,7 @@
  * letters, exhausted budgets, and unhealthy hosts, nodes and partitions.
  */
 import type { ConnectorStatus } from '../features/fleet/index.ts';
-import type { FlowSnapshot } from '../features/flow/index.ts';
+import type { FlowSnapshot } from '../features/fleet/engine/index.ts';
 import type { HaltRow, HostHealth, StoredHost } from '../platform/index.ts';
 import { liftCommand, formatHalt } from './halt-text.ts';
 

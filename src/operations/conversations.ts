@@ -8,7 +8,7 @@ import { referencedBlob } from '../core/protocol/index.ts';
 import type { SearchOptions } from '../features/fleet/index.ts';
 import type { Cost, TimelineEvent } from '../features/fleet/inspect/events.ts';
 import type { ListedData } from '../features/fleet/inspect/payloads.ts';
-import { isSystemAgent, modelParts } from '../features/flow/index.ts';
+import { isSystemAgent, modelParts } from '../features/fleet/engine/index.ts';
 import type { Deployment } from './deployment.ts';
 import { readTimeline, requireFleet } from './history.ts';
 import { previewData } from './message-data.ts';

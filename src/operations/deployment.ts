@@ -6,7 +6,7 @@
  */
 import type { HaltAuthority } from '../core/protocol/index.ts';
 import type { ClusterClient, FleetOverview, FleetSource, FleetVitals, StoredOutline } from '../features/fleet/index.ts';
-import type { CanaryDecisionEffect, FlowSnapshot } from '../features/flow/index.ts';
+import type { CanaryDecisionEffect, FlowSnapshot } from '../features/fleet/engine/index.ts';
 import type { HaltRequest, HaltRow, OperatorsReport, Outcome, PolicyFiles, Problem } from '../platform/index.ts';
 import type { RecordedDecision, ResumeReport } from '../platform/index.ts';
 import type { Health } from './attention.ts';

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { errorMessage } from '../core/kernel/errors.ts';
 import type { FleetSource } from '../features/fleet/index.ts';
-import type { SpendingRecord } from '../features/flow/index.ts';
+import type { SpendingRecord } from '../features/fleet/engine/index.ts';
 import { listHosts } from '../platform/stored-hosts.ts';
 import { repositoryPlaces } from '../runtime/embedded/places.ts';
 import { FLOW_HOST } from './host-names.ts';

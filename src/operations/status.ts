@@ -1,6 +1,6 @@
 /** The status of a deployment: what it runs, and what needs attention. */
 import type { ClusterStatus, FleetVitals, NodeInfo } from '../features/fleet/index.ts';
-import type { FlowSnapshot } from '../features/flow/index.ts';
+import type { FlowSnapshot } from '../features/fleet/engine/index.ts';
 import type { ShardsReading } from '../features/shards/index.ts';
 import type { HaltRow } from '../platform/index.ts';
 import type { Attention, HostState, NodeHealth } from './attention.ts';

@@ -1,6 +1,6 @@
 /** The requests and results that pass between the operations and a `Deployment`. */
 import type { NodeAnswer } from '../features/fleet/index.ts';
-import type { FlowApprovals, Signers } from '../features/flow/index.ts';
+import type { FlowApprovals, Signers } from '../features/fleet/engine/index.ts';
 import type { LedgerReport } from '../features/run/index.ts';
 import type { Explanation, HaltReport } from '../platform/index.ts';
 import type { ClusterLedgers, FleetLedgers } from './ledger/index.ts';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { decideApproval, readApprovals, pendingApprovals } from '../../src/features/flow/approvals/approval-store.ts';
+import { decideApproval, readApprovals, pendingApprovals } from '../../src/features/fleet/engine/approvals/approval-store.ts';
 import { seededRandom } from '../../src/core/kernel/index.ts';
 import { scaled } from '../seeds.ts';
 import { temporaryDirectory } from '../support/temporary.ts';

@@ -22,7 +22,7 @@ import { afterAll, beforeAll, onTestFinished } from 'vitest';
 import { assignHosts } from '../../src/features/fleet/cluster/assignment.ts';
 import { connectCluster } from '../../src/features/fleet/cluster/client.ts';
 import { joinCluster } from '../../src/features/fleet/cluster/join.ts';
-import { adapters } from '../../src/features/flow/execution/run-log.ts';
+import { adapters } from '../../src/features/fleet/engine/execution/run-log.ts';
 import { hasNats, NatsServer } from '../runtime/nats/server.ts';
 import { hasPostgres, PostgresServer } from '../runtime/postgres/server.ts';
 import { BIN } from '../support/cli.ts';

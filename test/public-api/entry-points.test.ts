@@ -6,12 +6,12 @@ import * as skein from '../../src/entry/index.ts';
 
 /** The most modules that each entry point may load, ours and those of dependencies, and the features among them. */
 const LIMITS = {
-  'skein/fleet': [535, 20, ['fleet', 'flow', 'memory', 'mesh']],
+  'skein/fleet': [535, 20, ['fleet', 'memory', 'mesh']],
   'skein/memory': [550, 10, ['memory']],
-  'skein/mesh': [270, 20, ['fleet', 'flow', 'mesh']],
+  'skein/mesh': [270, 20, ['fleet', 'mesh']],
   'skein/runs': [230, 10, ['run']],
-  'skein/testing': [470, 20, ['fleet', 'flow']],
-  skein: [795, 20, ['fleet', 'flow', 'forges', 'memory', 'mesh', 'models', 'run', 'shards', 'simulate']],
+  'skein/testing': [470, 20, ['fleet']],
+  skein: [795, 20, ['fleet', 'forges', 'memory', 'mesh', 'models', 'run', 'shards', 'simulate']],
 } as const;
 
 const PROGRAM = `import { registerHooks } from 'node:module';

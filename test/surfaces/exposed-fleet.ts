@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { z } from 'zod';
-import { decideApproval } from '../../src/features/flow/approvals/approval-store.ts';
+import { decideApproval } from '../../src/features/fleet/engine/approvals/approval-store.ts';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../src/entry/index.ts';
 import { newHome } from '../features/fleet/running-fleets.ts';
 import { BIN } from '../support/cli.ts';

@@ -38,6 +38,15 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     },
     'has 13 loose source files',
   ],
+  ['releases', 'a version number', { 'src/platform/a.ts': '\n// Absent in 0.4.0.' }, 'a.ts:2: names an earlier release'],
+  ['releases', 'a phrase over two lines', { 'src/platform/a.ts': '/** an older\n * release */' }, 'names an earlier release'],
+  ['releases', 'an alias', { 'src/platform/a.ts': '/** @deprecated */' }, 'keeps a deprecated name'],
+  [
+    'layers',
+    'a migration imports what its module may not',
+    { 'src/migrations/core/host/a.ts': "import '../../../platform/index.ts';" },
+    'core/host may not import platform',
+  ],
   ['test-owners', 'a test in an unknown folder', { 'test/other/a.test.ts': '' }, 'no capability owns this file'],
   [
     'layers',
@@ -84,8 +93,8 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'layers',
     'a feature imports one that is not listed for it',
-    { 'src/features/flow/a.ts': "import '../fleet/index.ts';" },
-    'features/flow may not import features/fleet',
+    { 'src/features/fleet/engine/a.ts': "import '../index.ts';" },
+    'features/fleet/engine may not import features/fleet',
   ],
   [
     'layers',
@@ -96,8 +105,8 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'layers',
     'the core of a feature imports a runtime',
-    { 'src/features/flow/core/a.ts': "import '../../../runtime/embedded/index.ts';" },
-    'features/flow/core may not import runtime/embedded',
+    { 'src/features/fleet/engine/core/a.ts': "import '../../../../runtime/embedded/index.ts';" },
+    'features/fleet/engine/core may not import runtime/embedded',
   ],
   [
     'layers',
@@ -126,20 +135,20 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'layers',
     'shared code imports a feature',
-    { 'src/shared/llm/a.ts': "import '../../features/flow/index.ts';" },
-    'shared/llm may not import features/flow',
+    { 'src/shared/llm/a.ts': "import '../../features/fleet/engine/index.ts';" },
+    'shared/llm may not import features/fleet/engine',
   ],
   [
     'layers',
     'the flow imports the inference without its hook',
-    { 'src/features/flow/a.ts': "import '../../compat/inference/index.ts';" },
+    { 'src/features/fleet/engine/a.ts': "import '../../compat/inference/index.ts';" },
     'imports compat/inference directly',
   ],
   [
     'layers',
     'an operation imports the core of a feature',
-    { 'src/operations/a.ts': "import '../features/flow/core/index.ts';" },
-    'operations may not import features/flow/core',
+    { 'src/operations/a.ts': "import '../features/fleet/engine/core/index.ts';" },
+    'operations may not import features/fleet/engine/core',
   ],
   [
     'layers',
@@ -180,14 +189,14 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'layers',
     'a feature imports the contracts of another',
-    { 'src/features/flow/core/a.ts': "import '../../models/contracts/index.ts';" },
-    'features/flow/core may not import features/models/contracts',
+    { 'src/features/fleet/engine/core/a.ts': "import '../../../models/contracts/index.ts';" },
+    'features/fleet/engine/core may not import features/models/contracts',
   ],
   [
     'layers',
     'the platform imports a feature',
-    { 'src/platform/a.ts': "import '../features/flow/index.ts';" },
-    'platform may not import features/flow',
+    { 'src/platform/a.ts': "import '../features/fleet/engine/index.ts';" },
+    'platform may not import features/fleet/engine',
   ],
   [
     'layers',

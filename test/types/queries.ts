@@ -5,15 +5,15 @@ import { isRecordOf, recordValue } from '../../src/core/ports/tables.ts';
 import { isRowOf, type KeyRow } from '../../src/features/fleet/keys/key-rows.ts';
 import type { PartitionLink } from '../../src/features/fleet/partition/link.ts';
 import type { Holder, NodeTasks, PartitionTasks } from '../../src/features/fleet/users/types.ts';
-import { askFlow } from '../../src/features/flow/ask.ts';
-import type { FlowQueries } from '../../src/features/flow/core/index.ts';
-import { ATTRIBUTE_TABLE, THREAD_INDEX_TABLE, VIEW_TABLE } from '../../src/features/flow/core/reports/views.ts';
-import { RANGE_TABLE } from '../../src/features/flow/core/retention/output-range.ts';
-import type { Effects } from '../../src/features/flow/core/tables.ts';
+import { askFlow } from '../../src/features/fleet/engine/ask.ts';
+import type { FlowQueries } from '../../src/features/fleet/engine/core/index.ts';
+import { ATTRIBUTE_TABLE, THREAD_INDEX_TABLE, VIEW_TABLE } from '../../src/features/fleet/engine/core/reports/views.ts';
+import { RANGE_TABLE } from '../../src/features/fleet/engine/core/retention/output-range.ts';
+import type { Effects } from '../../src/features/fleet/engine/core/tables.ts';
 import { askMemory } from '../../src/features/memory/ask.ts';
 import { type Askable, askHostActor, type AsyncHandlers, dispatchRequest } from '../../src/platform/ask.ts';
 import type { FleetConnection } from '../../src/features/fleet/client/connection.ts';
-import type { ReadThreads } from '../../src/features/flow/storage/thread-queries.ts';
+import type { ReadThreads } from '../../src/features/fleet/engine/storage/thread-queries.ts';
 
 declare function accept<Expected>(value: Expected): Expected;
 

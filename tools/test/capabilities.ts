@@ -55,7 +55,7 @@ const PATTERNS = {
   ],
   fleet: [
     'src/compat/inference/**',
-    '{src,test}/features/{fleet,flow,decide}/**',
+    '{src,test}/features/{fleet,decide}/**',
     'test/chaos/{fleet-kill,flood}',
     'test/manual/{approvals,budgets,decide,external-agents,feature-flags,fleets,flows,guides-fleet,soak,testing}',
     'test/real/python',
@@ -88,6 +88,7 @@ export const CAPABILITIES = Object.keys(PATTERNS) as readonly Capability[];
 
 /** The capability that owns a test file, given its path in the repository, or null if no pattern matches. */
 export function findOwner(file: string): Capability | null {
-  const stem = file.replace(/\.test\.ts$/, '');
+  // A migration's test belongs to the capability whose data it reads.
+  const stem = file.replace(/\.test\.ts$/, '').replace(/^(src|test)\/migrations\//, '$1/');
   return CAPABILITIES.find((capability) => PATTERNS[capability].some((glob) => matchesGlob(stem, glob))) ?? null;
 }

@@ -7,9 +7,9 @@ const FOUNDATION = ['kernel', 'structures', 'protocol', 'ports', 'contracts', 't
 const SERVICES = ['core/budget', 'core/governance', 'core/host'];
 /** The features whose API a feature may import. */
 const FEATURE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
-  fleet: ['flow', 'shards', 'memory', 'mesh'],
+  fleet: ['engine', 'shards', 'memory', 'mesh'],
   run: ['memory', 'forges'],
-  llm: ['flow'],
+  llm: ['engine'],
 };
 const FEATURE_PARTS = ['contracts', 'core', 'io', 'goals', 'config'];
 /** The `io/` folders of a run's stages. Each may import the ones before it. */
@@ -23,21 +23,27 @@ const SURFACE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
 };
 /** The modules that only list what the package exports. They may take a name from any file. */
 export const PUBLIC_API: readonly string[] = ['entry', 'compat/deprecated'];
-/** The one import of `compat/` by a feature. The flow's project refers to that module for the sake of this file. */
-export const INFERENCE_HOOK = { file: 'src/features/flow/inference.ts', from: 'features/flow', to: 'compat/inference' } as const;
+/** The fleet's engine imports nothing else of the fleet, and follows the rules of a feature. */
+const ENGINE = 'features/fleet/engine';
+/** The one import of `compat/` by a feature. The engine's project refers to that module for the sake of this file. */
+export const INFERENCE_HOOK = { file: 'src/features/fleet/engine/inference.ts', from: ENGINE, to: 'compat/inference' } as const;
 /** The layers in which each folder is a module. */
 const DIVIDED_LAYERS = /^(?:core|runtime|shared|features|operations|compat|surfaces)$/;
 
 /** Whether the module must behave the same everywhere: no clock, no machine randomness, nothing asynchronous. */
 export function isDeterministic(module: string): boolean {
-  return (
-    FOUNDATION.includes(module) || SERVICES.includes(module) || /^(?:features|compat)\/[^/]+\/(?:contracts|core)$/.test(module)
-  );
+  return FOUNDATION.includes(module) || SERVICES.includes(module) || /^(?:features|compat)\/.+\/(?:contracts|core)$/.test(module);
 }
 
-/** `src/features/run/plan/core/plan.ts` -> `features/run/core`, `src/runtime/embedded/x/y.ts` -> `runtime/embedded`; null outside `src`. */
+/**
+ * `src/features/run/plan/core/plan.ts` -> `features/run/core`, `src/runtime/embedded/x/y.ts` -> `runtime/embedded`; null outside `src`.
+ * `src/migrations/` mirrors `src/`, and each of its files belongs to the module whose data it reads.
+ */
 export function moduleOf(path: string): string | null {
-  const [top, ...folders] = path.split('/').slice(0, -1);
+  const [top, ...folders] = path
+    .replace(/^src\/migrations\//, 'src/')
+    .split('/')
+    .slice(0, -1);
   if (top !== 'src') return null;
   const [layer, name, part = '', inner = ''] = folders;
   if (layer === undefined) return '.';
@@ -49,18 +55,19 @@ export function moduleOf(path: string): string | null {
     if (inner === 'io') return `features/run/${part}/io`;
     if (part === 'goals' && inner === 'engine') return 'features/run';
   }
+  if (layer === 'features' && name === 'fleet' && part === 'engine') return inner === 'core' ? `${ENGINE}/core` : ENGINE;
   const hasParts = layer === 'features' || layer === 'operations' || layer === 'compat';
   return hasParts && FEATURE_PARTS.includes(part) ? `${layer}/${name}/${part}` : `${layer}/${name}`;
 }
 
 export function mayImport(from: string, to: string): boolean {
-  const [layer, name = '', ...parts] = from.split('/');
-  const [toLayer, toName = '', ...toParts] = to.split('/');
+  const [layer, name = '', ...parts] = from.replace(ENGINE, 'features/engine').split('/');
+  const [toLayer, toName = '', ...toParts] = to.replace(ENGINE, 'features/engine').split('/');
   const part = parts.at(-1);
   const toPart = toParts.at(-1);
   if (FOUNDATION.includes(to)) return !FOUNDATION.includes(from) || FOUNDATION.indexOf(to) < FOUNDATION.indexOf(from);
   if (PUBLIC_API.includes(from)) return toLayer !== 'surfaces' && to !== 'entry';
-  if (from === INFERENCE_HOOK.to) return to === 'features/flow/core';
+  if (from === INFERENCE_HOOK.to) return to === `${ENGINE}/core`;
   if (to === INFERENCE_HOOK.to) return from === INFERENCE_HOOK.from;
   if (layer === 'compat') {
     // A part of `compat/` follows the rules of the feature with its name, and may import that feature.

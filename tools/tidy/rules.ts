@@ -697,6 +697,26 @@ const typed: Rule = {
   }),
 };
 
+/** The migrations, and the standalone mesh and shards. */
+const MAY_NAME_RELEASES = /^src\/(?:migrations|compat\/(?:mesh|shards)|features\/shards)\//;
+const RELEASE_NAME =
+  /(?<![\w.@-])0\.[1-9]\.0(?!\.?\w)|\bSkein 0\.\d|\b(?:earlier|older|old|previous)[\s*/]+(?:Skein[\s*/]+)?releases?\b|\b(?:earlier|older)[\s*/]+(?:versions?[\s*/]+of[\s*/]+)?Skein\b/gi;
+
+const releases: Rule = {
+  name: 'releases',
+  why: 'Code for an earlier release can be deleted later only if it stands apart. A replaced name is removed at once.',
+  check: perFile((file, report) => {
+    if (!file.path.startsWith('src/') || file.isTest || MAY_NAME_RELEASES.test(file.path)) return;
+    const lineAt = (index: number): number => file.text.slice(0, index).split('\n').length;
+    for (const match of file.text.matchAll(RELEASE_NAME)) {
+      report(lineAt(match.index), 'names an earlier release: move what reads its data to src/migrations/');
+    }
+    for (const match of file.text.matchAll(/@deprecated\b/g)) {
+      report(lineAt(match.index), 'keeps a deprecated name: remove it, and give the upgrade step in the changelog');
+    }
+  }),
+};
+
 const ENTRY = 'src/surfaces/cli/bin.ts';
 const NEW_SYNTAX = new Set(['?.', '??', '??=', '||=', '&&=', 'await', 'static']);
 
@@ -751,6 +771,7 @@ export const RULES: readonly Rule[] = [
   arrows,
   references,
   doors,
+  releases,
   starts,
   cycles,
   apps,

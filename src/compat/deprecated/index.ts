@@ -50,21 +50,21 @@ export {
   GiveUp,
   /** @deprecated Use `CanaryOptions`. */
   type NextHandler,
-} from '../../features/flow/open.ts';
+} from '../../features/fleet/engine/open.ts';
 export {
   /** @deprecated Internal to the CLI. */
   importAgents as agentsIn,
-} from '../../features/flow/testing/replay.ts';
+} from '../../features/fleet/engine/testing/replay.ts';
 export type {
   /** @deprecated Internal to the CLI. */
   CanaryDecisionEffect as EditionDecided,
   /** @deprecated Internal to the CLI. */
   FlowSnapshot as FlowReading,
-} from '../../features/flow/inspection/inspect.ts';
+} from '../../features/fleet/engine/inspection/inspect.ts';
 export type {
   /** @deprecated Use `FlowOutput`. */
   NumberedOutput as SaidOutside,
-} from '../../features/flow/core/index.ts';
+} from '../../features/fleet/engine/core/index.ts';
 export {
   /** @deprecated Internal to the CLI. */
   endFollowing,

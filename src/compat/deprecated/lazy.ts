@@ -4,7 +4,7 @@ import type * as Backup from '../../operations/backup/backup.ts';
 import type * as Restore from '../../operations/backup/restore.ts';
 import type * as Doctor from '../../operations/repo/doctor.ts';
 import type * as RemoteWorker from '../../features/run/agents/remote/worker.ts';
-import type * as FlowInspection from '../../features/flow/inspection/inspect.ts';
+import type * as FlowInspection from '../../features/fleet/engine/inspection/inspect.ts';
 import type * as Rehearse from '../../features/run/plan/rehearse.ts';
 import type * as Swarm from '../../features/run/plan/swarm.ts';
 import type * as Seeds from '../../features/simulate/seeds.ts';
@@ -31,10 +31,10 @@ export const missing: typeof Doctor.missing = requiredOnUse(import.meta.url, '..
 export const workFor: typeof RemoteWorker.workFor = async (...args) =>
   (await import('../../features/run/agents/remote/worker.ts')).workFor(...args);
 export const decideVersion: typeof FlowInspection.decideEdition = async (...args) =>
-  (await import('../../features/flow/inspection/inspect.ts')).decideEdition(...args);
+  (await import('../../features/fleet/engine/inspection/inspect.ts')).decideEdition(...args);
 export const readFlows: typeof FlowInspection.readFlows = requiredOnUse(
   import.meta.url,
-  '../../features/flow/inspection/inspect',
+  '../../features/fleet/engine/inspection/inspect',
   'readFlows',
 );
 export const rehearse: typeof Rehearse.rehearse = requiredOnUse(import.meta.url, '../../features/run/plan/rehearse', 'rehearse');

@@ -18,7 +18,7 @@
 import { inspect, types } from 'node:util';
 import { sha256Hex } from '../../core/kernel/index.ts';
 import { type Captured, capturedValues } from './captured-values.ts';
-import type { LoggedOperation, Operation, StepLog } from '../../features/flow/core/index.ts';
+import type { LoggedOperation, Operation, StepLog } from '../../features/fleet/engine/core/index.ts';
 
 interface StartedOperation extends Operation {
   /** The hashes of the values that it uses, if they are to be stored before it starts. */

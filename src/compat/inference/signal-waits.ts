@@ -20,7 +20,7 @@ import {
   operationIdentity,
   type StepLog,
   type StepRequest,
-} from '../../features/flow/core/index.ts';
+} from '../../features/fleet/engine/core/index.ts';
 import { type Demand, PromiseGraph, findReach } from './promise-graph.ts';
 
 /**

@@ -5,7 +5,7 @@
  */
 import { checkArgument, InvalidOptionError, is, MessageFailedError } from '../../core/kernel/index.ts';
 import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
-import { type Agent, type AgentContext, NonRetryableError } from '../../features/flow/index.ts';
+import { type Agent, type AgentContext, NonRetryableError } from '../../features/fleet/engine/index.ts';
 import {
   capabilityOf,
   checkShardOptions,

@@ -1,7 +1,7 @@
 /** Lets the shards of `openShard` request the contracts of a fleet that does not share their state directory. */
 import { CancelledError, checkArgument, is } from '../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../core/protocol/index.ts';
-import { NonRetryableError } from '../../features/flow/index.ts';
+import { NonRetryableError } from '../../features/fleet/engine/index.ts';
 import { offer, type Offer } from '../../features/shards/index.ts';
 import type { FleetClient } from '../../features/fleet/client/connect.ts';
 import { userOfCaller } from '../../features/fleet/embedded/fleet-shard.ts';

@@ -3,7 +3,7 @@
  * builds the `RunningFleet` on top of either backend.
  */
 import type { Metrics } from '../../runtime/embedded/index.ts';
-import type { Drained, Flow } from '../flow/index.ts';
+import type { Drained, Flow } from './engine/index.ts';
 import type { PositionChange } from './core/index.ts';
 import type { FlagStore } from './flags/store.ts';
 import type { MeshService, MeshServiceOptions } from './mesh/service.ts';

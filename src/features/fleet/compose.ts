@@ -4,7 +4,7 @@
  */
 import { parseExactJson } from '../../core/kernel/exact-json.ts';
 import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
-import { type Agent, agent as defineAgent, NonRetryableError } from '../flow/open.ts';
+import { type Agent, agent as defineAgent, NonRetryableError } from './engine/open.ts';
 import { callbackMethod } from './calls/callback-url.ts';
 import { flagMethod } from './flags/read.ts';
 import { agentAddress, connectorName, partitionHost } from './names.ts';
@@ -18,7 +18,7 @@ import { toolAgent } from './calls/tool-calls.ts';
 import { RefusedOutput } from './topics/refused-output.ts';
 import type { ComposedFleet, FleetDefinition, FleetServices, ShardSupport, SharedFlowOptions } from './types.ts';
 import { agentFleets, meshAgent, meshMethods } from './mesh/handler-methods.ts';
-import { withWork } from '../flow/execution/work-ids.ts';
+import { withWork } from './engine/execution/work-ids.ts';
 
 interface FleetParts extends Omit<
   FleetDefinition,

@@ -12,11 +12,11 @@ import {
 } from '../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../core/protocol/index.ts';
 import { RETENTION_RULES } from '../../runtime/embedded/store/pruning/retention.ts';
-import { anAgent } from '../flow/definition/agent.ts';
-import { type Agent, type Flow, type FlowOptions, openFlowWith } from '../flow/open.ts';
-import { findPlanProblems } from '../flow/core/index.ts';
-import { DEFINITION_RULES } from '../flow/definition/description.ts';
-import { aFlag } from '../flow/definition/flag.ts';
+import { anAgent } from './engine/definition/agent.ts';
+import { type Agent, type Flow, type FlowOptions, openFlowWith } from './engine/open.ts';
+import { findPlanProblems } from './engine/core/index.ts';
+import { DEFINITION_RULES } from './engine/definition/description.ts';
+import { aFlag } from './engine/definition/flag.ts';
 import { rulesProblem } from '../memory/core/entries/conflicts.ts';
 import { anEmbeddings, aReranker, type Embeddings } from '../memory/embedding-options.ts';
 import type { MemoryOptions } from '../memory/index.ts';

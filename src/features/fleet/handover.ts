@@ -7,10 +7,10 @@
  */
 import { ClosedError, getField, errorMessage, SkeinError } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
-import type { MessageStream, StreamOptions } from '../flow/index.ts';
-import type { Receipt } from '../flow/flow.ts';
-import { calledId } from '../flow/client/send-options.ts';
-import { userView } from '../flow/client/user-view.ts';
+import type { MessageStream, StreamOptions } from './engine/index.ts';
+import type { Receipt } from './engine/flow.ts';
+import { calledId } from './engine/client/send-options.ts';
+import { userView } from './engine/client/user-view.ts';
 import { unlessAborted } from './client/abort.ts';
 import { resumedStream } from './client/resumed-stream.ts';
 import type { FleetDefinition, OpenFleetOptions, RunningFleet } from './types.ts';

@@ -5,14 +5,14 @@
 import { basename } from 'node:path';
 import { checkOptions, InvalidOptionError, is } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
-import { isSystemAgent } from '../flow/core/index.ts';
+import { isSystemAgent } from './engine/core/index.ts';
 import {
   checkOpenMessages,
   type OpenDifference,
   type OpenMessagesChecked,
   type OpenMessageStore,
-} from '../flow/inspection/open-messages.ts';
-import { type FlowReplayed, type ReplayFlowOptions, replayWith } from '../flow/testing/replay.ts';
+} from './engine/inspection/open-messages.ts';
+import { type FlowReplayed, type ReplayFlowOptions, replayWith } from './engine/testing/replay.ts';
 import { undeclaredFlagMethod } from './flags/read.ts';
 import { FleetMemory, WITHOUT_MODELS } from './memory/fleet-memory.ts';
 import { meshMethods } from './mesh/handler-methods.ts';

@@ -1,7 +1,7 @@
 /** Durable subscriptions: consuming a fleet's output log from a stored cursor, in the fleet's process or in another. */
 import { checkArgument, checkOptions, InvalidOptionError, is, SkeinError } from '../../core/kernel/index.ts';
 import { aContract, type Contract, type DataOf } from '../../core/protocol/index.ts';
-import type { FlowOutput } from '../flow/index.ts';
+import type { FlowOutput } from './engine/index.ts';
 
 /** The code with which a node refuses a cursor from before a failover, after which numbers may be used again. */
 export const CURSOR_OUTDATED = 'cursor-outdated';

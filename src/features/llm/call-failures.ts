@@ -3,9 +3,9 @@
  * The first run gets the rebuilt error too, so that a replay takes the same path.
  */
 import { errorMessage, type Json, PayloadTooLargeError, setField } from '../../core/kernel/index.ts';
-import { takeDetail, withDetail } from '../flow/failures.ts';
-import { NonRetryableError } from '../flow/open.ts';
-import { decodeValue, encodeValue } from '../flow/storage/values.ts';
+import { takeDetail, withDetail } from '../fleet/engine/failures.ts';
+import { NonRetryableError } from '../fleet/engine/open.ts';
+import { decodeValue, encodeValue } from '../fleet/engine/storage/values.ts';
 import { type ContextChanges, isReference } from './context-changes.ts';
 
 const DETAIL_CHARS_MAX = 100_000; // an error is stored inside one journal record

@@ -1,7 +1,7 @@
 import { EventEmitter } from 'node:events';
 import { expect, it } from 'vitest';
 import { seededRandom } from '../../core/kernel/index.ts';
-import { decodeValue, encodeValue } from '../flow/storage/values.ts';
+import { decodeValue, encodeValue } from '../fleet/engine/storage/values.ts';
 import { ContextTracker, shared } from './context-changes.ts';
 
 const stored = (changes) => changes && decodeValue(JSON.parse(JSON.stringify(encodeValue(changes, 'the changes'))));

@@ -10,7 +10,7 @@
 import { randomUUID } from 'node:crypto';
 import { types } from 'node:util';
 import { checkArgument, InvalidDataError, is, isPlainObject, setField } from '../../core/kernel/index.ts';
-import { decodeValue, encodeValue } from '../flow/storage/values.ts';
+import { decodeValue, encodeValue } from '../fleet/engine/storage/values.ts';
 
 /** The stored changes of one tool call. */
 export interface ContextChanges {

@@ -6,18 +6,32 @@
  * else as chunks of the AI SDK's UI message protocol.
  */
 import { checkArgument, checkOptions, is, errorMessage, type OptionRule } from '../../core/kernel/index.ts';
-import type { ApprovalRequest } from '../flow/approvals/approval-store.ts';
-import type { AgentContext, Step, StepOptions } from '../flow/definition/context.ts';
-import { NonRetryableError } from '../flow/open.ts';
-import { adapters, contextItems, type Decision, DECISION, type DecisionOptions, executions } from '../flow/execution/run-log.ts';
-import { runInTool } from '../flow/operations/map-items.ts';
-import { failRunningStep, noteStepInput, reserveInStep, runningStep } from '../flow/operations/step-runner.ts';
-import { A_PRICE, asObserved, asSeparate, modelSpend, type ModelUsage, type TokenPrice } from '../flow/definition/usage.ts';
+import type { ApprovalRequest } from '../fleet/engine/approvals/approval-store.ts';
+import type { AgentContext, Step, StepOptions } from '../fleet/engine/definition/context.ts';
+import { NonRetryableError } from '../fleet/engine/open.ts';
+import {
+  adapters,
+  contextItems,
+  type Decision,
+  DECISION,
+  type DecisionOptions,
+  executions,
+} from '../fleet/engine/execution/run-log.ts';
+import { runInTool } from '../fleet/engine/operations/map-items.ts';
+import { failRunningStep, noteStepInput, reserveInStep, runningStep } from '../fleet/engine/operations/step-runner.ts';
+import {
+  A_PRICE,
+  asObserved,
+  asSeparate,
+  modelSpend,
+  type ModelUsage,
+  type TokenPrice,
+} from '../fleet/engine/definition/usage.ts';
 import { hasListPrice } from '../../shared/llm/model-prices.ts';
-import type { CallEstimate } from '../flow/core/limits/budgets.ts';
-import { CallEstimator } from '../flow/spending/call-estimates.ts';
-import { currentObserver, unobserved, type UsageAccount } from '../flow/spending/observed-calls.ts';
-import { warnOncePerProcess as warnOnce } from '../flow/spending/warnings.ts';
+import type { CallEstimate } from '../fleet/engine/core/limits/budgets.ts';
+import { CallEstimator } from '../fleet/engine/spending/call-estimates.ts';
+import { currentObserver, unobserved, type UsageAccount } from '../fleet/engine/spending/observed-calls.ts';
+import { warnOncePerProcess as warnOnce } from '../fleet/engine/spending/warnings.ts';
 import { failedCall, restoreFailure } from './call-failures.ts';
 import { replayClientCall } from './chat/client-tools.ts';
 import { TURN_HOOKS, type TurnHooks, type WithTurnHooks } from './chat/turn-hooks.ts';

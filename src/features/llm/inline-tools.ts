@@ -3,14 +3,14 @@
  * `toolSteps`. A replay runs such a tool again, since it may emit messages or register compensations. If the tool is gone or refuses
  * the input, the replay skips the operations in the call's scope, and takes its stored result.
  */
-import type { AgentContext } from '../flow/index.ts';
+import type { AgentContext } from '../fleet/engine/index.ts';
 import { errorMessage, PAYLOAD_BYTES_MAX, sha256Hex } from '../../core/kernel/index.ts';
-import { currentBranch } from '../flow/inference.ts';
-import { isNumbered, type LoggedOperation } from '../flow/core/index.ts';
-import { skipStored, startAnywhere } from '../flow/execution/execution-skips.ts';
-import type { Execution } from '../flow/execution/execution.ts';
-import { contextItems, operationsAhead } from '../flow/execution/run-log.ts';
-import { encodeValue } from '../flow/storage/values.ts';
+import { currentBranch } from '../fleet/engine/inference.ts';
+import { isNumbered, type LoggedOperation } from '../fleet/engine/core/index.ts';
+import { skipStored, startAnywhere } from '../fleet/engine/execution/execution-skips.ts';
+import type { Execution } from '../fleet/engine/execution/execution.ts';
+import { contextItems, operationsAhead } from '../fleet/engine/execution/run-log.ts';
+import { encodeValue } from '../fleet/engine/storage/values.ts';
 import { isDecision, isNotRun, StoredDecisions } from './stored-decisions.ts';
 import { type ToolCall, toolStepName, toStorable } from './tool-step.ts';
 

@@ -16,7 +16,7 @@ import {
   modelParts,
   messageRole,
   type RecalledMemories,
-} from '../flow/streams/model-messages.ts';
+} from '../fleet/engine/streams/model-messages.ts';
 
 const PART_CHARS_MAX = 16_000;
 const PROMPT_CHARS_MAX = 48_000;

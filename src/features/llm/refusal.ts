@@ -2,7 +2,7 @@
  * A refusal is a run that a guardrail has ended. The adapter throws its SDK's own error, and marks it here, so that code which
  * knows no SDK can tell it from a failure.
  */
-import { asFinal } from '../flow/failures.ts';
+import { asFinal } from '../fleet/engine/failures.ts';
 
 /** Which guardrail ended a run. It has none of the blocked content, so a page may see it. */
 export interface GuardrailRefusal {

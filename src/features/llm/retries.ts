@@ -1,5 +1,5 @@
 /** Which failures of a model or a tool are worth another attempt. */
-import type { StepOptions } from '../flow/definition/context.ts';
+import type { StepOptions } from '../fleet/engine/definition/context.ts';
 
 /** The default retry policy of a model or tool step. With jitter, the pauses add up to at least 61 s. */
 export const STEP_DEFAULTS: StepOptions = { maxAttempts: 8, backoff: { initialMs: 1000, maxMs: 60_000 }, timeoutMs: 600_000 };

@@ -1,8 +1,8 @@
 /** Runs the code that gives a run its settings and tools. Every replay repeats that code, because it makes clients and functions. */
-import type { StepOptions } from '../flow/definition/context.ts';
-import { isFinal } from '../flow/failures.ts';
-import { findRethrown } from '../flow/execution/caught-failures.ts';
-import { contextItems, executions } from '../flow/execution/run-log.ts';
+import type { StepOptions } from '../fleet/engine/definition/context.ts';
+import { isFinal } from '../fleet/engine/failures.ts';
+import { findRethrown } from '../fleet/engine/execution/caught-failures.ts';
+import { contextItems, executions } from '../fleet/engine/execution/run-log.ts';
 import type { DurableContext } from './durable-calls.ts';
 import { isToolRetryable, STEP_DEFAULTS } from './retries.ts';
 

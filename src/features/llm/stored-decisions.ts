@@ -6,10 +6,10 @@
  */
 import { sha256Hex } from '../../core/kernel/index.ts';
 import { truncateAfter } from '../../core/kernel/truncate.ts';
-import { currentBranch } from '../flow/inference.ts';
-import type { AgentContext } from '../flow/definition/context.ts';
-import { isNumbered, type LoggedOperation } from '../flow/core/index.ts';
-import { authorizationName, contextItems, operationsAhead } from '../flow/execution/run-log.ts';
+import { currentBranch } from '../fleet/engine/inference.ts';
+import type { AgentContext } from '../fleet/engine/definition/context.ts';
+import { isNumbered, type LoggedOperation } from '../fleet/engine/core/index.ts';
+import { authorizationName, contextItems, operationsAhead } from '../fleet/engine/execution/run-log.ts';
 import { readParsedInput, toJson, type ToolCall, toolStepName } from './tool-step.ts';
 
 const NAME = /^authorize (?<tool>.+) (?:#(?<key>[\da-f]{16})(?: \[call (?<tag>[\w-]+)\])?|[\da-f]{8})$/s;

@@ -3,10 +3,10 @@
  * services store the idempotency keys that derive from this id, so its derivation must never change.
  */
 import { canonicalJson, type Json } from '../../core/kernel/index.ts';
-import type { Execution } from '../flow/execution/execution.ts';
-import { deriveWorkId } from '../flow/execution/work-ids.ts';
-import { currentBranch } from '../flow/inference.ts';
-import { type MapItem, TOOL_KEYS, type ToolScope } from '../flow/operations/map-items.ts';
+import type { Execution } from '../fleet/engine/execution/execution.ts';
+import { deriveWorkId } from '../fleet/engine/execution/work-ids.ts';
+import { currentBranch } from '../fleet/engine/inference.ts';
+import { type MapItem, TOOL_KEYS, type ToolScope } from '../fleet/engine/operations/map-items.ts';
 import { isDecision } from './stored-decisions.ts';
 import { toJson, type ToolCall, toolStepName } from './tool-step.ts';
 

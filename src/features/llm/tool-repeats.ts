@@ -6,11 +6,11 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { subscribe } from 'node:diagnostics_channel';
 import { errorMessage, sha256Hex, SkeinError, TimeoutError } from '../../core/kernel/index.ts';
-import type { AgentContext, Step, StepOptions } from '../flow/definition/context.ts';
-import type { Execution } from '../flow/execution/execution.ts';
-import { warnOnce } from '../flow/execution/replay-check.ts';
-import { executions } from '../flow/execution/run-log.ts';
-import { runningStep } from '../flow/operations/step-runner.ts';
+import type { AgentContext, Step, StepOptions } from '../fleet/engine/definition/context.ts';
+import type { Execution } from '../fleet/engine/execution/execution.ts';
+import { warnOnce } from '../fleet/engine/execution/replay-check.ts';
+import { executions } from '../fleet/engine/execution/run-log.ts';
+import { runningStep } from '../fleet/engine/operations/step-runner.ts';
 import { hasNotConnected, isResponseLost, isToolRetryable } from './retries.ts';
 
 /** `unsent`: the attempt has sent nothing. `failed`: it threw an ordinary error. `keyed`: the tool reads its idempotency key. */

@@ -2,12 +2,12 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { isDeepStrictEqual } from 'node:util';
 import { errorMessage, getField, InvalidOptionError, type Json, SkeinError } from '../../core/kernel/index.ts';
-import type { AgentContext, Step, StepOptions } from '../flow/definition/context.ts';
-import { isFinal } from '../flow/failures.ts';
-import { parseToolValue } from '../flow/streams/model-messages.ts';
-import { NonRetryableError } from '../flow/open.ts';
-import { failRunningStep, noteStepInput } from '../flow/operations/step-runner.ts';
-import { decodeValue, encodeValue } from '../flow/storage/values.ts';
+import type { AgentContext, Step, StepOptions } from '../fleet/engine/definition/context.ts';
+import { isFinal } from '../fleet/engine/failures.ts';
+import { parseToolValue } from '../fleet/engine/streams/model-messages.ts';
+import { NonRetryableError } from '../fleet/engine/open.ts';
+import { failRunningStep, noteStepInput } from '../fleet/engine/operations/step-runner.ts';
+import { decodeValue, encodeValue } from '../fleet/engine/storage/values.ts';
 import { failedCall, restoreFailure } from './call-failures.ts';
 import { type ContextChanges, ContextTracker, isReference } from './context-changes.ts';
 import { isToolRetryable, STEP_DEFAULTS } from './retries.ts';

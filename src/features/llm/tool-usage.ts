@@ -1,9 +1,9 @@
 /** Counts the model calls that a tool or a guardrail makes by itself: those that the flow observes, and those that it reports. */
 import { checkOptions, errorMessage, InvalidOptionError, is, SkeinError } from '../../core/kernel/index.ts';
-import { NonRetryableError } from '../flow/open.ts';
-import { runningStep } from '../flow/operations/step-runner.ts';
-import { asSeparate, describeReport, modelSpend, type ModelUsage } from '../flow/definition/usage.ts';
-import { currentObserver, ObservedCalls, type UsageAccount } from '../flow/spending/observed-calls.ts';
+import { NonRetryableError } from '../fleet/engine/open.ts';
+import { runningStep } from '../fleet/engine/operations/step-runner.ts';
+import { asSeparate, describeReport, modelSpend, type ModelUsage } from '../fleet/engine/definition/usage.ts';
+import { currentObserver, ObservedCalls, type UsageAccount } from '../fleet/engine/spending/observed-calls.ts';
 
 /** The argument of `reportUsage`. It needs at least one of the token counts or `usd`. */
 export interface UsageReport {

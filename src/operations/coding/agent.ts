@@ -6,9 +6,9 @@
 import { resolve } from 'node:path';
 import { checkArgument, checkOptions, InvalidOptionError, is } from '../../core/kernel/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
-import { agent } from '../../features/flow/open.ts';
-import type { Agent, AgentContext, StepOptions } from '../../features/flow/index.ts';
-import { metered } from '../../features/flow/operations/meter.ts';
+import { agent } from '../../features/fleet/engine/open.ts';
+import type { Agent, AgentContext, StepOptions } from '../../features/fleet/engine/index.ts';
+import { metered } from '../../features/fleet/engine/operations/meter.ts';
 import { type BranchFacts, type BranchQuestion, readBranchFacts } from './branch-facts.ts';
 import { codingContract, type CodingRequest, type CodingVerdict } from './contract.ts';
 import { type CodingAgentOptions, RULES } from './options.ts';

@@ -2,7 +2,7 @@
  * Keeps a coding task in step with its remote branch, and builds the call's result, its "verdict".
  * `pushed` is the newest commit of the request's `branch` on the remote, or null.
  */
-import { NonRetryableError } from '../../features/flow/index.ts';
+import { NonRetryableError } from '../../features/fleet/engine/index.ts';
 import { landedRounds } from '../../features/run/index.ts';
 import { afterDiscard, type Discard, findDiscard, lastSeen, withBase, withEarlierBases } from './branch-history.ts';
 import { hasOutdatedChecks } from './changed-settings.ts';

@@ -1,6 +1,6 @@
 /** Adapts a fleet's memory to the `AgentMemory` interface that the coding agents of a run use. */
 import { type Caller, fleetMemories } from '../../features/fleet/memory/context-methods.ts';
-import type { AgentContext } from '../../features/flow/index.ts';
+import type { AgentContext } from '../../features/fleet/engine/index.ts';
 import type { AgentMemory } from '../../features/run/index.ts';
 
 /** Returns null outside a fleet, where a run uses the memory of its repository. */

@@ -1,5 +1,5 @@
 /** Pushes the work that has landed in a task's run to the task's branch on the remote. */
-import { NonRetryableError } from '../../features/flow/index.ts';
+import { NonRetryableError } from '../../features/fleet/engine/index.ts';
 import { updateCaller } from '../../features/run/caller.ts';
 import type { RunView } from '../../features/run/index.ts';
 import { Halts } from '../../platform/index.ts';

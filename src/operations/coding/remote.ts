@@ -2,7 +2,7 @@
  * Fetches from and pushes to the git remote of a coding agent. A fetch writes objects but no ref, so concurrent tasks do not
  * compete for ref locks.
  */
-import { NonRetryableError } from '../../features/flow/index.ts';
+import { NonRetryableError } from '../../features/fleet/engine/index.ts';
 import { direct } from '../../runtime/embedded/index.ts';
 import type { CodingAgentOptions } from './options.ts';
 

@@ -3,7 +3,7 @@
  * `pushed` is the newest commit of the request's `branch` on the remote, or null.
  */
 import { randomUUID } from 'node:crypto';
-import { NonRetryableError } from '../../features/flow/index.ts';
+import { NonRetryableError } from '../../features/fleet/engine/index.ts';
 import { isPerson, type LiveRun, type MergeOptions, type RunView, usageLimitWait } from '../../features/run/index.ts';
 import { attachmentsDirectory } from './attachments.ts';
 import { withBase } from './branch-history.ts';

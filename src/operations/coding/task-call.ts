@@ -7,7 +7,7 @@
  */
 import { InvalidOptionError, type Json } from '../../core/kernel/index.ts';
 import { fleetMemories } from '../../features/fleet/memory/context-methods.ts';
-import { type AgentContext, type Meter, meters, NonRetryableError } from '../../features/flow/index.ts';
+import { type AgentContext, type Meter, meters, NonRetryableError } from '../../features/fleet/engine/index.ts';
 import { readCaller, updateCaller } from '../../features/run/caller.ts';
 import { learnPending } from '../../features/run/agents/context/learn-pending.ts';
 import type { RunView } from '../../features/run/index.ts';

@@ -8,7 +8,7 @@
  */
 import type { work } from '../../core/contracts/index.ts';
 import { estimateFlag } from '../../core/kernel/cost-estimate.ts';
-import type { Spend, SpendDetails } from '../../features/flow/index.ts';
+import type { Spend, SpendDetails } from '../../features/fleet/engine/index.ts';
 import { agentModels, type LandedDecisions, type RunView, spentBy, withRunningLanes } from '../../features/run/index.ts';
 import { type CodingRequest, type CodingVerdict, TEXT_CHARS_MAX } from './contract.ts';
 import type { RunSettings } from './options.ts';

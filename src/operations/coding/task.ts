@@ -11,7 +11,7 @@
  * optional caller that follows tickets, such as `skein watch`. Costs are in millionths of a dollar, unless named `usd`.
  */
 import { work } from '../../core/contracts/index.ts';
-import { NonRetryableError } from '../../features/flow/index.ts';
+import { NonRetryableError } from '../../features/fleet/engine/index.ts';
 import { notionalPriceNotes } from '../../features/run/plan/notional-prices.ts';
 import { noteCall, updateCaller } from '../../features/run/caller.ts';
 import { Notifier } from '../../features/run/delivery/notifications.ts';

@@ -4,7 +4,7 @@
  */
 import { readdirSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { type AgentRuntime, NonRetryableError } from '../../features/flow/index.ts';
+import { type AgentRuntime, NonRetryableError } from '../../features/fleet/engine/index.ts';
 import { readCaller, type RunCaller } from '../../features/run/caller.ts';
 import { type Overrides, buildRunRequest, resolveSettings, skeinFile } from '../../features/run/config/index.ts';
 import { storeVersion } from '../../features/run/history/reputation/archive.ts';

@@ -93,7 +93,7 @@ function letterStore(home: string, host: string, store: string): LetterStore {
     oldest: async (after, limit) => withSnapshot(store, (database) => readOldestLetters(database, after, limit)),
     tally: async () => withSnapshot(store, tallyLetters),
     load: async (stored) =>
-      (await import('../../features/flow/storage/payloads.ts')).readPayloadSync(join(dirname(store), 'blobs'), stored),
+      (await import('../../features/fleet/engine/storage/payloads.ts')).readPayloadSync(join(dirname(store), 'blobs'), stored),
     source: async () =>
       fleet === null ? null : (await import('../../features/fleet/inspect/source.ts')).embeddedSource(home, fleet),
     settle: (keys, action, how) => retryOrDropLetters({ run: host, store }, keys, { action, ...how }),

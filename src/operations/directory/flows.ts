@@ -1,6 +1,6 @@
 /** Reads the fleets and flows of a state directory for its `Deployment`: their state, logs, messages and approvals. */
-import { readApprovals, openSigners } from '../../features/flow/approvals/approval-store.ts';
-import { decideEdition, readFlows } from '../../features/flow/inspection/inspect.ts';
+import { readApprovals, openSigners } from '../../features/fleet/engine/approvals/approval-store.ts';
+import { decideEdition, readFlows } from '../../features/fleet/engine/inspection/inspect.ts';
 import { listHosts } from '../../platform/stored-hosts.ts';
 import { readDecisions } from '../../platform/host-decisions.ts';
 import { ProblemError } from '../../platform/problem.ts';

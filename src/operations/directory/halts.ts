@@ -46,7 +46,7 @@ export function directoryHalts(directory: Directory): HaltControl {
 async function withStoppedAgents(report: HaltReport, home: string): Promise<HaltReport> {
   const { unknown, ...matched } = report;
   if (unknown === undefined || !report.scope.startsWith('agent/')) return report;
-  const { readFlows } = await import('../../features/flow/inspection/inspect.ts');
+  const { readFlows } = await import('../../features/fleet/engine/inspection/inspect.ts');
   const scopes = readFlows(home).flows.flatMap(({ name: flow, status }) =>
     status.agents.flatMap(({ name }) => [`agent/${name}`, `agent/${flow}:${name}`]),
   );

@@ -5,7 +5,7 @@
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { embeddedSource, readOutline } from '../../features/fleet/inspect/source.ts';
 import { embeddedVitals } from '../../features/fleet/monitoring/vitals.ts';
-import { readFlows } from '../../features/flow/inspection/inspect.ts';
+import { readFlows } from '../../features/fleet/engine/inspection/inspect.ts';
 import { listMemories } from '../../features/memory/list-memories.ts';
 import { readShards } from '../../features/shards/inspect.ts';
 import { displayName } from '../../platform/host-address.ts';

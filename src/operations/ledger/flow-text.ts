@@ -6,9 +6,9 @@
 import { estimateSuffix } from '../../core/kernel/cost-estimate.ts';
 import type { ErrorInfo } from '../../core/kernel/index.ts';
 import type { ActivityOutcome } from '../../core/ports/index.ts';
-import { CALLBACK_STEP } from '../../features/flow/client/callbacks.ts';
-import { isSharedResult } from '../../features/flow/storage/payloads.ts';
-import { readableValue } from '../../features/flow/storage/values.ts';
+import { CALLBACK_STEP } from '../../features/fleet/engine/client/callbacks.ts';
+import { isSharedResult } from '../../features/fleet/engine/storage/payloads.ts';
+import { readableValue } from '../../features/fleet/engine/storage/values.ts';
 
 type Body = Readonly<Record<string, unknown>>;
 

@@ -11,7 +11,7 @@ import { handlerRequests, type History, type MentionsPage, type PlacedInput } fr
 import type { LedgerEntry } from '../../core/ports/index.ts';
 import { decodeLedgerHeader } from '../../core/protocol/ledger.ts';
 import { fromHistory } from '../../runtime/embedded/store/history/history.ts';
-import { idempotencyKeyForName } from '../../features/flow/client/client.ts';
+import { idempotencyKeyForName } from '../../features/fleet/engine/client/client.ts';
 import { parseEntryBody, hashOfOutcome, outcomeId } from '../../features/run/history/run-logs.ts';
 import { formatEntry } from './entry-text.ts';
 import { formatHandlerRequest } from './flow-text.ts';

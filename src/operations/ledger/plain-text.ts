@@ -5,7 +5,7 @@
 import type { ErrorInfo } from '../../core/kernel/index.ts';
 import type { JournalInput } from '../../core/ports/index.ts';
 import { contractName, failureName, operationName } from '../../core/structures/plain-names.ts';
-import { modelParts } from '../../features/flow/streams/model-messages.ts';
+import { modelParts } from '../../features/fleet/engine/streams/model-messages.ts';
 import { displayName } from '../../platform/host-address.ts';
 import { formatAttempt, formatEntry } from './entry-text.ts';
 import { formatHandlerRequest, formatUsage, preview, stepResult, throwSite } from './flow-text.ts';

@@ -72,7 +72,7 @@ async function findFleets(home: string): Promise<{ readonly fleets: string[]; re
   const nodes = recordPaths(home).map((path) => basename(dirname(path)));
   const { hosts, unreadable: damaged } = listHosts(home);
   if (damaged.length === 0 && hosts.every(({ realm }) => realm !== 'flow')) return { fleets: nodes, unreadable: [] };
-  const { readFlows } = await import('../../features/flow/inspection/inspect.ts');
+  const { readFlows } = await import('../../features/fleet/engine/inspection/inspect.ts');
   const { embeddedSource, readOutline } = await import('../../features/fleet/inspect/source.ts');
   const { flows, unreadable } = readFlows(home);
   const outlines = await Promise.all(flows.flatMap(({ name }) => embeddedSource(home, name) ?? []).map(readOutline));

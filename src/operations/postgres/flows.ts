@@ -7,7 +7,7 @@
 import { HOST_ACTOR } from '../../core/contracts/host.ts';
 import { commandLetters } from '../../platform/dead-letters.ts';
 import { askPartition, readClusterApprovals, commandPartition } from '../../features/fleet/cluster/control/approvals.ts';
-import { openSigner } from '../../features/flow/approvals/signer.ts';
+import { openSigner } from '../../features/fleet/engine/approvals/signer.ts';
 import { readClusterStatus, readOutlines } from '../../features/fleet/cluster/control/status.ts';
 import {
   queryHostRecords,
@@ -21,8 +21,8 @@ import { clusterOverview } from '../../features/fleet/inspect/overview.ts';
 import { clusterVitals } from '../../features/fleet/monitoring/vitals.ts';
 import { clusterSource } from '../../features/fleet/inspect/cluster-source.ts';
 import { readOutline } from '../../features/fleet/inspect/source.ts';
-import { approvingSigners } from '../../features/flow/approvals/approval-signature.ts';
-import { loadPayload } from '../../features/flow/storage/payloads.ts';
+import { approvingSigners } from '../../features/fleet/engine/approvals/approval-signature.ts';
+import { loadPayload } from '../../features/fleet/engine/storage/payloads.ts';
 import { ProblemError } from '../../platform/problem.ts';
 import { readOldestLetters, tallyLetters } from '../../runtime/postgres/letter-order.ts';
 import type { LetterQuery, LetterStore, LetterStores } from '../dead-letters.ts';

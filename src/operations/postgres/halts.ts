@@ -9,7 +9,7 @@ import { SkeinError } from '../../core/kernel/index.ts';
 import { ANY_KEY, haltId } from '../../core/protocol/halts/halt-order.ts';
 import { awaitAcknowledgements, type NodeAnswer, nodesToAsk } from '../../features/fleet/cluster/control/acknowledgements.ts';
 import { HaltMirror, localHalts } from '../../features/fleet/cluster/control/halt-mirror.ts';
-import { openSigner, type Operator } from '../../features/flow/approvals/signer.ts';
+import { openSigner, type Operator } from '../../features/fleet/engine/approvals/signer.ts';
 import { isHomeBusy } from '../../platform/halt/halts.ts';
 import { changeOperators, onBehalfOf, buildOperatorsReport, resumeHalt, toHaltRow } from '../../platform/halt/orders.ts';
 import type { HaltAnswer, HaltRequest, ResumeReport } from '../../platform/index.ts';

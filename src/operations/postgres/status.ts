@@ -7,7 +7,7 @@ import { askNodes, readClusterStatus } from '../../features/fleet/cluster/contro
 import { dismissLosses, readLosses } from '../../features/fleet/cluster/lost-commits.ts';
 import type { ClusterClient } from '../../features/fleet/index.ts';
 import { clusterVitals } from '../../features/fleet/monitoring/vitals.ts';
-import { loginName } from '../../features/flow/approvals/approval-signature.ts';
+import { loginName } from '../../features/fleet/engine/approvals/approval-signature.ts';
 import { type Attention, flowAttention, haltAttention, deadLetterAttention, nodeAttention } from '../attention.ts';
 import { connectorAttention, partitionAttention, type Health, parseNodeHealth } from '../attention.ts';
 import { FLOW_HOST } from '../host-names.ts';

@@ -3,7 +3,7 @@
  * unfinished is carried out, because the next turn decides afresh. The exception is a round, whose request may have been sent:
  * it is recorded, so that it is not paid for twice.
  */
-import { type AgentContext, meters } from '../../features/flow/index.ts';
+import { type AgentContext, meters } from '../../features/fleet/engine/index.ts';
 import { firstRound, roundForComments } from './feedback.ts';
 import { Changed } from './messages.ts';
 import type { Observation } from './observation.ts';

@@ -4,7 +4,7 @@
  * overlap, even after a ticket has lost its turn. Where the forge has its own queue, tickets take no turns here.
  */
 import { errorMessage } from '../../core/kernel/index.ts';
-import type { AgentContext } from '../../features/flow/index.ts';
+import type { AgentContext } from '../../features/fleet/engine/index.ts';
 import { Changed, type MergeOutcome, type QueuePlace } from './messages.ts';
 import { nextAction } from './next-action.ts';
 import { observe } from './observation.ts';

@@ -3,7 +3,7 @@
  * key.
  */
 import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
-import type { StepOptions } from '../../features/flow/index.ts';
+import type { StepOptions } from '../../features/fleet/engine/index.ts';
 import type { CodingRequest, CodingVerdict } from '../coding/contract.ts';
 import type { Round, TicketState } from './ticket-state.ts';
 

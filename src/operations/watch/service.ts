@@ -1,6 +1,6 @@
 /** What the agents of `skein watch` work with, and how they call the forge and the tracker. */
 import type { RunningFleet } from '../../features/fleet/index.ts';
-import type { AgentContext } from '../../features/flow/index.ts';
+import type { AgentContext } from '../../features/fleet/engine/index.ts';
 import { ForgeError } from '../../core/ports/forge-error.ts';
 import type { CodingAgent } from '../coding/agent.ts';
 import type { BranchFacts } from '../coding/branch-facts.ts';

@@ -1,5 +1,5 @@
 /** Answers the coding agent's questions about a round from the current state of its ticket and pull request. */
-import { NonRetryableError } from '../../features/flow/index.ts';
+import { NonRetryableError } from '../../features/fleet/engine/index.ts';
 import type { CodingRequest } from '../coding/contract.ts';
 import type { Supervisor } from '../coding/options.ts';
 import { observe, taskKey, ticketBranch } from './observation.ts';

@@ -7,7 +7,7 @@
  */
 import { errorMessage } from '../../core/kernel/index.ts';
 import { fleetMemories } from '../../features/fleet/memory/context-methods.ts';
-import { type AgentContext, NonRetryableError, type Step } from '../../features/flow/index.ts';
+import { type AgentContext, NonRetryableError, type Step } from '../../features/fleet/engine/index.ts';
 import type { CodingRequest } from '../coding/contract.ts';
 import { endEarlierTurn } from './earlier-turn.ts';
 import { Merge, Queue, RETRY_FOREVER, Remind, Work } from './messages.ts';

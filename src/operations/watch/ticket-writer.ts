@@ -1,6 +1,6 @@
 /** Writes a ticket's status and Skein's other comments, each as a durable step. */
 import { sha256Hex } from '../../core/kernel/index.ts';
-import type { AgentContext } from '../../features/flow/index.ts';
+import type { AgentContext } from '../../features/fleet/engine/index.ts';
 import { StatusChanged } from './messages.ts';
 import { type Place, ticketBranch } from './observation.ts';
 import type { Post } from './rules.ts';

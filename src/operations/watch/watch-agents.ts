@@ -3,9 +3,9 @@
  * `round` makes one call of the coding agent, `merger` merges one ticket at a time, and `reminder` wakes a ticket after a delay.
  */
 import { errorMessage, sha256Hex } from '../../core/kernel/index.ts';
-import type { Agent, AgentContext } from '../../features/flow/index.ts';
-import { metered } from '../../features/flow/operations/meter.ts';
-import { agent } from '../../features/flow/open.ts';
+import type { Agent, AgentContext } from '../../features/fleet/engine/index.ts';
+import { metered } from '../../features/fleet/engine/operations/meter.ts';
+import { agent } from '../../features/fleet/engine/open.ts';
 import type { CodingVerdict } from '../coding/contract.ts';
 import type { QueueState } from './merge-queue.ts';
 import {

@@ -5,9 +5,13 @@ import type { FleetConnection } from '../../features/fleet/client/connection.ts'
 import { remoteAccess } from '../../features/fleet/client/remote-access.ts';
 import { ResultWaiters } from '../../features/fleet/client/results.ts';
 import type { FleetRequest, FleetRequests, FleetResult, FleetSummary } from '../../features/fleet/client/wire.ts';
-import type { DeliveryOptions, SendOptions } from '../../features/flow/index.ts';
-import type { MessageAccess } from '../../features/flow/client/message-access.ts';
-import { type DescribesForUser, type MessageMethods, messageMethods } from '../../features/flow/client/message-methods.ts';
+import type { DeliveryOptions, SendOptions } from '../../features/fleet/engine/index.ts';
+import type { MessageAccess } from '../../features/fleet/engine/client/message-access.ts';
+import {
+  type DescribesForUser,
+  type MessageMethods,
+  messageMethods,
+} from '../../features/fleet/engine/client/message-methods.ts';
 import { copyJson, TimeoutError } from '../../core/kernel/index.ts';
 import { Type, userKey } from '../../core/protocol/index.ts';
 import { typeNamed } from '../shared/contract-names.ts';

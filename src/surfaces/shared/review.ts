@@ -6,7 +6,7 @@ import type { work } from '../../core/contracts/index.ts';
 import { StorageError } from '../../core/kernel/index.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { describeApproval } from '../../core/structures/data-summary.ts';
-import { pendingApprovals } from '../../features/flow/approvals/approval-store.ts';
+import { pendingApprovals } from '../../features/fleet/engine/approvals/approval-store.ts';
 import { reproductionPatch } from '../../features/run/history/reproduction-patch.ts';
 import type { RunView } from '../../features/run/index.ts';
 import { findApprovals, isApprovalId } from '../../operations/approvals.ts';

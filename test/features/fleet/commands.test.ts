@@ -1,7 +1,7 @@
 /** What the commands for a running fleet report when things do not go as their caller meant. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/index.ts';
-import { suspended } from '../flow/fixture.ts';
+import { suspended } from './engine/fixture.ts';
 import { runCli } from './places.ts';
 import { jsonLines, newHome, opened } from './running-fleets.ts';
 

@@ -1,7 +1,7 @@
 // Operations that fail before their handler awaits them. An unhandled rejection would end a program that embeds the fleet.
 import { agent, defineContract, fleet, NonRetryableError, Type } from 'skein/fleet';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { executions } from '../../../src/features/flow/execution/run-log.ts';
+import { executions } from '../../../src/features/fleet/engine/execution/run-log.ts';
 import { opened } from './running-fleets.ts';
 
 const [Job, Quote] = ['job', 'quote'].map((name) => defineContract(name, Type.String(), { result: Type.Unknown() }));

@@ -1,9 +1,9 @@
 /** Random operations on a simulated fleet, compared with a model of what the outside world has seen. */
 import { afterEach, expect, it, vi } from 'vitest';
-import { AgentCircuit } from '../../../src/features/flow/core/limits/breaker.ts';
-import { Budgets } from '../../../src/features/flow/core/limits/budgets.ts';
-import { Recovery } from '../../../src/features/flow/core/recovery.ts';
-import { Waits } from '../../../src/features/flow/core/handlers/waits.ts';
+import { AgentCircuit } from '../../../src/features/fleet/engine/core/limits/breaker.ts';
+import { Budgets } from '../../../src/features/fleet/engine/core/limits/budgets.ts';
+import { Recovery } from '../../../src/features/fleet/engine/core/recovery.ts';
+import { Waits } from '../../../src/features/fleet/engine/core/handlers/waits.ts';
 import { agent, defineContract, fleet, simulateFleet, Type } from '../../../src/entry/index.ts';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
 import { scaled } from '../../seeds.ts';

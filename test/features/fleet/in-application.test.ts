@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { agent, defineContract, fleet, openMemory, simulateFleet, Type } from '../../../src/entry/index.ts';
-import { collectWarnings } from '../flow/warnings.ts';
+import { collectWarnings } from './engine/warnings.ts';
 import { applicationTests } from './in-application.ts';
 import { embeddedPlace } from './places.ts';
 import { newHome, opened } from './running-fleets.ts';

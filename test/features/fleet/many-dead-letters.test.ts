@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { DropDead } from '../../../src/core/contracts/host.ts';
 import { INVALID_RECORDS_MAX } from '../../../src/core/host/letter-index.ts';
 import { InvalidRecord } from '../../../src/features/fleet/compose.ts';
-import { HOT_INPUTS_MAX } from '../../../src/features/flow/core/index.ts';
+import { HOT_INPUTS_MAX } from '../../../src/features/fleet/engine/core/index.ts';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/index.ts';
 import { countByAudience, queryHostRecords, retryOrDropLetters } from '../../../src/platform/dead-letters.ts';
 import { readStore } from '../../../src/runtime/embedded/store/reading.ts';

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { expect, it } from 'vitest';
 import { agent, defineContract, fleet, simulateFleet, Type } from '../../../src/entry/index.ts';
-import { reserveInStep } from '../../../src/features/flow/operations/step-runner.ts';
+import { reserveInStep } from '../../../src/features/fleet/engine/operations/step-runner.ts';
 import { opened } from './running-fleets.ts';
 
 const PATIENT = { timeout: 30_000 };

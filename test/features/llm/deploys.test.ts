@@ -9,7 +9,7 @@ import { agent as defineAgent, defineContract, fleet, Type } from 'skein/fleet';
 import * as openaiAgents from 'skein/openai-agents';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { replayFlow } from '../../../src/features/flow/index.ts';
+import { replayFlow } from '../../../src/features/fleet/engine/index.ts';
 import { RELEASES } from '../../releases.ts';
 import { newHome, opened } from '../fleet/running-fleets.ts';
 import { pendingApprovalId, lines, site } from './chat-client.ts';

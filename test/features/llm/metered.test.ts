@@ -3,7 +3,7 @@ import { generateText } from 'ai';
 import { durable } from 'skein/ai-sdk';
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { HandlerRuns } from '../../../src/features/flow/core/handlers/runs.ts';
+import { HandlerRuns } from '../../../src/features/fleet/engine/core/handlers/runs.ts';
 import { installRelease, released } from '../../cluster/install-release.ts';
 import { joined, Vote } from '../fleet/mesh/meshes.ts';
 import { newHome, opened } from '../fleet/running-fleets.ts';

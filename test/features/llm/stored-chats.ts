@@ -5,7 +5,7 @@ import { chatStore } from 'skein/ai-sdk';
 import { fleet } from 'skein/fleet';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
-import { privateKey } from '../../../src/features/flow/core/index.ts';
+import { privateKey } from '../../../src/features/fleet/engine/core/index.ts';
 import { pendingApprovalId, lines, site } from './chat-client.ts';
 import { modelServer, shop } from './model-server.ts';
 

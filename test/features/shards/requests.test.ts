@@ -2,7 +2,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { NonRetryableError } from '../../../src/features/flow/index.ts';
+import { NonRetryableError } from '../../../src/features/fleet/engine/index.ts';
 import { capabilityOf, offer, openShard } from '../../../src/features/shards/index.ts';
 import { CancelledError, InvalidOptionError } from '../../../src/core/kernel/index.ts';
 import { defineContract, Type } from '../../../src/core/protocol/index.ts';

@@ -311,7 +311,7 @@ it('counts every cent that an agent has reported when its machine is lost', { ti
   const step = JSON.stringify({ type: 'step_finish', part: { reason: 'tool-calls', tokens: { total: 10 }, cost: 0.01 } });
   mkdirSync(at('bin'));
   writeFileSync(at('bin/opencode'), `#!/bin/sh\nfor i in 1 2 3; do echo '${step}'; sleep 0.3; done; sleep 600`, { mode: 0o755 });
-  const source = (path) => JSON.stringify(new URL(`../../../src/features/flow/${path}`, import.meta.url).href);
+  const source = (path) => JSON.stringify(new URL(`../../../src/features/fleet/engine/${path}`, import.meta.url).href);
   const program = `
     import { team } from ${JSON.stringify(new URL('scene.ts', import.meta.url).href)};
     import { FLOW_ACTOR, STATE_TABLE } from ${source('core/index.ts')};

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { readdirSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { openFlowWith } from '../../../src/features/flow/open.ts';
+import { openFlowWith } from '../../../src/features/fleet/engine/open.ts';
 import { agent, defineContract, Type } from '../../../src/entry/index.ts';
 import { Database, postgresBackend, PostgresStore } from '../../../src/runtime/postgres/index.ts';
 import { recordsConformance } from '../../core/ports/records.ts';

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { partitionDirectory } from '../../../src/features/fleet/names.ts';
-import { asObserved } from '../../../src/features/flow/index.ts';
+import { asObserved } from '../../../src/features/fleet/engine/index.ts';
 import { runCharges } from '../../../src/features/run/history/spending.ts';
 import { runCost } from '../../../src/features/run/index.ts';
 import { agent, fleet } from '../../../src/entry/index.ts';

@@ -3,7 +3,7 @@
  * if it answers, and is otherwise added to the backlog.
  */
 import { ClosedError } from '../../../core/kernel/index.ts';
-import type { Receipt } from '../../flow/flow.ts';
+import type { Receipt } from '../engine/flow.ts';
 import type { ConnectClusterOptions } from '../cluster/client.ts';
 import { readRecord } from '../cluster/node-record.ts';
 import { exchangeInHome, FleetConnection } from '../client/connection.ts';

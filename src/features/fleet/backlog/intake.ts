@@ -8,7 +8,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CancelledError, MessageFailedError, errorMessage } from '../../../core/kernel/index.ts';
-import type { Receipt } from '../../flow/index.ts';
+import type { Receipt } from '../engine/index.ts';
 import { unlessAborted } from '../client/abort.ts';
 import { isTransientPartitionError } from '../partition/requests.ts';
 import { encodeError } from '../client/wire.ts';

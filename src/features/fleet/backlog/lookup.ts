@@ -6,11 +6,11 @@
  * message, or with the message's row if the fleet rejected it.
  */
 import { type MessageMetadata, pickMetadata } from '../../../core/structures/message-metadata.ts';
-import { ambiguousId } from '../../flow/client/chosen-ids.ts';
-import type { Flow, OnBehalf, ResultOptions } from '../../flow/index.ts';
-import type { MessageAccess, MessagePart } from '../../flow/client/message-access.ts';
-import { type DescribesForUser, messageMethods } from '../../flow/client/message-methods.ts';
-import { resultWithin } from '../../flow/client/real-time.ts';
+import { ambiguousId } from '../engine/client/chosen-ids.ts';
+import type { Flow, OnBehalf, ResultOptions } from '../engine/index.ts';
+import type { MessageAccess, MessagePart } from '../engine/client/message-access.ts';
+import { type DescribesForUser, messageMethods } from '../engine/client/message-methods.ts';
+import { resultWithin } from '../engine/client/real-time.ts';
 import type { FleetDefinition } from '../types.ts';
 import { encodeError } from '../client/wire.ts';
 import { type Intake, setAsideError } from './intake.ts';

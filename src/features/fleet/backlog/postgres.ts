@@ -6,7 +6,7 @@ import { InvalidOptionError, SkeinError } from '../../../core/kernel/index.ts';
 import { retryDuringOutage, migrate } from '../../../runtime/postgres/index.ts';
 import { readRegions } from '../cluster/regions/registry.ts';
 import type { ClusterLink } from '../cluster/types.ts';
-import type { PostgresClient } from '../../flow/transactions/types.ts';
+import type { PostgresClient } from '../engine/transactions/types.ts';
 import { Backlog, type BacklogDatabase, type QueuedMessage } from './table.ts';
 
 const MIGRATIONS = [

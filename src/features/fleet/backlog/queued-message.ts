@@ -1,10 +1,10 @@
 /** Builds the messages that clients add to the backlog: while the fleet is down, or inside a transaction of their own. */
 import { checkArgument, getField, is } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { acceptSendOptions, type SendOptions, warnOfConflict } from '../../flow/client/send-options.ts';
-import type { Receipt } from '../../flow/flow.ts';
-import { acceptPayload } from '../../flow/storage/payloads.ts';
-import type { PostgresClient } from '../../flow/transactions/types.ts';
+import { acceptSendOptions, type SendOptions, warnOfConflict } from '../engine/client/send-options.ts';
+import type { Receipt } from '../engine/flow.ts';
+import { acceptPayload } from '../engine/storage/payloads.ts';
+import type { PostgresClient } from '../engine/transactions/types.ts';
 import { buildSendRequest, type KeyFields, readKeyFields } from '../client/send-request.ts';
 import type { SendRequest } from '../client/wire.ts';
 import { generateId } from './generated-id.ts';

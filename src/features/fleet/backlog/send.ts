@@ -4,15 +4,15 @@
  */
 import { boundedKey, getField, InvalidOptionError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { acceptInput } from '../../flow/client/client.ts';
-import type { Input } from '../../flow/client/input.ts';
-import { namedUser } from '../../flow/core/index.ts';
-import type { Receipt, SendOptions } from '../../flow/index.ts';
-import { newId } from '../../flow/client/real-time.ts';
+import { acceptInput } from '../engine/client/client.ts';
+import type { Input } from '../engine/client/input.ts';
+import { namedUser } from '../engine/core/index.ts';
+import type { Receipt, SendOptions } from '../engine/index.ts';
+import { newId } from '../engine/client/real-time.ts';
 import type { FleetDefinition } from '../types.ts';
 import { userFields } from '../users/methods.ts';
 import { isGeneratedId } from './generated-id.ts';
-import { threadMode } from '../../flow/core/threads.ts';
+import { threadMode } from '../engine/core/threads.ts';
 
 export type SendWithChosenId = (message: { readonly type: string; readonly data: unknown } & SendOptions) => Promise<Receipt>;
 

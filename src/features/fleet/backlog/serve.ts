@@ -1,9 +1,9 @@
 /** Connects a running fleet to its backlog, the durable queue for messages that clients sent while the fleet was down. */
-import { WaitingSends } from '../../flow/client/admission.ts';
-import type { Input } from '../../flow/client/input.ts';
-import type { Receipt } from '../../flow/index.ts';
-import type { MessageAccess } from '../../flow/client/message-access.ts';
-import { userOfInput } from '../../flow/client/user-addresses.ts';
+import { WaitingSends } from '../engine/client/admission.ts';
+import type { Input } from '../engine/client/input.ts';
+import type { Receipt } from '../engine/index.ts';
+import type { MessageAccess } from '../engine/client/message-access.ts';
+import { userOfInput } from '../engine/client/user-addresses.ts';
 import type { FleetDefinition } from '../types.ts';
 import { Intake, type IntakeOptions } from './intake.ts';
 import { type MessageLookupMethods, includingBacklog, type BacklogAwareMethods } from './lookup.ts';

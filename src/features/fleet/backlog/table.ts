@@ -5,7 +5,7 @@
 import { canonicalJson, type Json, OverloadedError, sha256Hex } from '../../../core/kernel/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
 import { pages } from '../../../runtime/embedded/pages.ts';
-import type { SendOptions } from '../../flow/client/send-options.ts';
+import type { SendOptions } from '../engine/client/send-options.ts';
 
 const MESSAGES_MAX = 100_000;
 const BATCH_MAX = 256;

@@ -1,7 +1,7 @@
 /** Wraps `ctx.callback` of a fleet's handlers, so that each callback also has the URL at which the HTTP API completes it. */
 import { SkeinError } from '../../../core/kernel/index.ts';
-import { asFinal } from '../../flow/failures.ts';
-import type { AgentContext } from '../../flow/index.ts';
+import { asFinal } from '../engine/failures.ts';
+import type { AgentContext } from '../engine/index.ts';
 
 export function callbackMethod(fleet: string, { callback }: AgentContext): AgentContext['callback'] {
   return async (options) => {

@@ -6,9 +6,9 @@ import { createHash, createPrivateKey, createPublicKey, type KeyObject, sign, ve
 import { trading } from '../../../core/contracts/index.ts';
 import { canonicalJson, checkArgument, equalJson, InvalidOptionError, is, sha256Hex } from '../../../core/kernel/index.ts';
 import { readApproval } from '../../../core/ports/index.ts';
-import { inputPreparers } from '../../flow/execution/run-hooks.ts';
-import { asFinal } from '../../flow/failures.ts';
-import type { AgentContext } from '../../flow/index.ts';
+import { inputPreparers } from '../engine/execution/run-hooks.ts';
+import { asFinal } from '../engine/failures.ts';
+import type { AgentContext } from '../engine/index.ts';
 
 /** Returns the 32 bytes from which a fleet derives the key of its approvals. */
 type ApprovalSeed = () => Promise<Uint8Array>;

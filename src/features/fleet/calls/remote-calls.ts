@@ -3,11 +3,11 @@
  * instead, and is suspended like any other caller, while that agent forwards the request to a shard or another fleet.
  */
 import { type Contract, type DataOf, defineContract, isContract, Type } from '../../../core/protocol/index.ts';
-import { CALL_AGENT } from '../../flow/core/plan.ts';
-import { agent } from '../../flow/open.ts';
-import type { Agent, AgentContext } from '../../flow/index.ts';
+import { CALL_AGENT } from '../engine/core/plan.ts';
+import { agent } from '../engine/open.ts';
+import type { Agent, AgentContext } from '../engine/index.ts';
 import { type Caller, callerFromContext } from '../memory/context-methods.ts';
-import { withWork } from '../../flow/execution/work-ids.ts';
+import { withWork } from '../engine/execution/work-ids.ts';
 
 /** How long a shard may take to answer. */
 export const REMOTE_CALL_MS: number = 24 * 3_600_000;

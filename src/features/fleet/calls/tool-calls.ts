@@ -3,9 +3,9 @@
  * decides, by allowing or denying the message to this agent, or holding it for approval.
  */
 import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
-import { TOOL_AGENT, TOOL_TYPE } from '../../flow/core/index.ts';
-import { agent } from '../../flow/open.ts';
-import type { Agent } from '../../flow/index.ts';
+import { TOOL_AGENT, TOOL_TYPE } from '../engine/core/index.ts';
+import { agent } from '../engine/open.ts';
+import type { Agent } from '../engine/index.ts';
 
 const ToolCall: Contract<{ tool: string; input: unknown; approval?: string }> = defineContract(
   TOOL_TYPE,

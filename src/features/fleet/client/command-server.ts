@@ -4,13 +4,13 @@
  */
 import { CancelledError, InvalidOptionError, type Json, SkeinError } from '../../../core/kernel/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
-import { findRecipient, signalSender } from '../../flow/client/chosen-ids.ts';
-import { ANSWER_PREFIX } from '../../flow/core/index.ts';
-import type { Flow, OnBehalf, Receipt } from '../../flow/index.ts';
-import type { MessageAccess } from '../../flow/client/message-access.ts';
-import { pickDeliveryOptions } from '../../flow/client/send-options.ts';
-import { decodeValue } from '../../flow/storage/values.ts';
-import { askFlow } from '../../flow/ask.ts';
+import { findRecipient, signalSender } from '../engine/client/chosen-ids.ts';
+import { ANSWER_PREFIX } from '../engine/core/index.ts';
+import type { Flow, OnBehalf, Receipt } from '../engine/index.ts';
+import type { MessageAccess } from '../engine/client/message-access.ts';
+import { pickDeliveryOptions } from '../engine/client/send-options.ts';
+import { decodeValue } from '../engine/storage/values.ts';
+import { askFlow } from '../engine/ask.ts';
 import { listContracts } from '../catalog/contract-list.ts';
 import { REQUEST_ENDED, unlessAborted } from './abort.ts';
 import type { SendWithChosenId } from '../backlog/send.ts';

@@ -3,13 +3,13 @@ import { randomUUID } from 'node:crypto';
 import { checkArgument, checkOptions, is, TimeoutError, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
 import { type Contract, isContract } from '../../../core/protocol/index.ts';
 import type { AsyncHandlers } from '../../../platform/ask.ts';
-import { type FlowStatus, namedUser } from '../../flow/core/index.ts';
-import type { ApprovalRequest } from '../../flow/approvals/approval-store.ts';
-import type { MessageId, Receipt, ResultOptions, UserMethodName } from '../../flow/flow.ts';
-import { type MessageMethods, messageMethods } from '../../flow/client/message-methods.ts';
-import { aMessageId, type OnBehalf, type SendOptions, calledId, warnOfConflict } from '../../flow/client/send-options.ts';
-import { userView } from '../../flow/client/user-view.ts';
-import { encodeValue } from '../../flow/storage/values.ts';
+import { type FlowStatus, namedUser } from '../engine/core/index.ts';
+import type { ApprovalRequest } from '../engine/approvals/approval-store.ts';
+import type { MessageId, Receipt, ResultOptions, UserMethodName } from '../engine/flow.ts';
+import { type MessageMethods, messageMethods } from '../engine/client/message-methods.ts';
+import { aMessageId, type OnBehalf, type SendOptions, calledId, warnOfConflict } from '../engine/client/send-options.ts';
+import { userView } from '../engine/client/user-view.ts';
+import { encodeValue } from '../engine/storage/values.ts';
 import type { QueueingConnection } from '../backlog/client.ts';
 import { hasTransaction, type QueueInCluster, sendInTransaction } from '../backlog/queued-message.ts';
 import type { FleetConnection } from './connection.ts';
@@ -107,7 +107,7 @@ export function createFleetClient(
       flags: () => connection.request({ op: 'flags' }),
       flag: (fields) => connection.request({ op: 'flag', ...fields }),
     }),
-    ...messageMethods(access, async (file) => (await import('../../flow/approvals/signer.ts')).openSigner(file, home)),
+    ...messageMethods(access, async (file) => (await import('../engine/approvals/signer.ts')).openSigner(file, home)),
     ...remoteUsers((request) => connection.request(request)),
     ...tokenMethods((request) => connection.request(request)),
     approvals: () => access.approvals(null),

@@ -2,8 +2,8 @@
 import { copyJson } from '../../../core/kernel/copy.ts';
 import { InvalidOptionError, SkeinError, TimeoutError } from '../../../core/kernel/errors.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import type { MessageId, MessageInfo, MessageMethods, ResultOptions, SendOptions, UserMethodName } from '../../flow/index.ts';
-import { messageStream, type StreamEvent, type StreamOptions } from '../../flow/streams/stream-events.ts';
+import type { MessageId, MessageInfo, MessageMethods, ResultOptions, SendOptions, UserMethodName } from '../engine/index.ts';
+import { messageStream, type StreamEvent, type StreamOptions } from '../engine/streams/stream-events.ts';
 import { type Call, type ClientOptions, messageFailureError, Transport } from './http-transport.ts';
 import type { FleetDefinition } from '../types.ts';
 import type { MemoryPage, MemoryQuery, UserTokenMethods } from '../users/token-types.ts';

@@ -1,7 +1,7 @@
 /** Sends messages to a running fleet and follows them, for the MCP and A2A servers. It stores nothing, and cannot approve. */
 import { randomUUID } from 'node:crypto';
 import { copyJson, SkeinError, TimeoutError } from '../../../core/kernel/index.ts';
-import type { ApprovalRequest } from '../../flow/index.ts';
+import type { ApprovalRequest } from '../engine/index.ts';
 import type { FleetConnection } from './connection.ts';
 import type { ListedContract } from '../catalog/contract-list.ts';
 import { ResultWaiters } from './results.ts';

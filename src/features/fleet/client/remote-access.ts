@@ -13,7 +13,7 @@ import {
   StopToken,
   type StreamCursor,
   type StreamPage,
-} from '../../flow/client/message-access.ts';
+} from '../engine/client/message-access.ts';
 import { takeBatch, isTransientPartitionError, type PartitionReply } from '../partition/requests.ts';
 import { decodeError, encodeError } from './wire.ts';
 import type { Asker } from '../../../platform/ask.ts';

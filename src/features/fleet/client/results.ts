@@ -4,8 +4,8 @@
  */
 import { setMaxListeners } from 'node:events';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import type { Flow } from '../../flow/index.ts';
-import type { MessageAccess } from '../../flow/client/message-access.ts';
+import type { Flow } from '../engine/index.ts';
+import type { MessageAccess } from '../engine/client/message-access.ts';
 import { REQUEST_ENDED, withTimeLimit } from './abort.ts';
 import type { FleetConnection } from './connection.ts';
 import { takeBatch, isTransientPartitionError, type PartitionReply } from '../partition/requests.ts';

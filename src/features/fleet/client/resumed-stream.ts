@@ -3,7 +3,7 @@
  * hot-reloaded.
  */
 import { CancelledError, MessageFailedError } from '../../../core/kernel/index.ts';
-import { type MessageStream, messageStream, type StreamEvent } from '../../flow/index.ts';
+import { type MessageStream, messageStream, type StreamEvent } from '../engine/index.ts';
 
 export interface StreamSource {
   readonly events: AsyncIterable<StreamEvent>;

@@ -2,9 +2,9 @@
 import { randomUUID } from 'node:crypto';
 import { checkArgument, copyJson } from '../../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../../core/protocol/index.ts';
-import { acceptSendOptions, type SendOptions, toSendOptions } from '../../flow/client/send-options.ts';
-import { requireUser } from '../../flow/client/user-addresses.ts';
-import { namedUser } from '../../flow/core/index.ts';
+import { acceptSendOptions, type SendOptions, toSendOptions } from '../engine/client/send-options.ts';
+import { requireUser } from '../engine/client/user-addresses.ts';
+import { namedUser } from '../engine/core/index.ts';
 import type { SendRequest } from './wire.ts';
 
 /** The value of the contract's idempotency field and the `userKey` of the message, if it has them. */

@@ -17,8 +17,8 @@ import {
   SkeinError,
   TimeoutError,
 } from '../../../core/kernel/index.ts';
-import type { AccessRequest } from '../../flow/client/message-access.ts';
-import type { OnBehalf, SendOptions } from '../../flow/client/send-options.ts';
+import type { AccessRequest } from '../engine/client/message-access.ts';
+import type { OnBehalf, SendOptions } from '../engine/client/send-options.ts';
 import type { FlagRequests } from '../flags/control.ts';
 import type { ScheduleRequests } from '../schedules/control.ts';
 import type { MeshRequest } from '../mesh/requests.ts';
@@ -27,9 +27,9 @@ import type { GatherWireRequest } from '../mesh/gather/gather-wire.ts';
 import type { AnswerRequest } from '../mesh/gather/person-answers.ts';
 import type { Slice, UserRequest } from '../users/jobs.ts';
 import type { TokenRequests } from '../users/token-types.ts';
-import type { SignalState } from '../../flow/core/handlers/steps.ts';
-import type { FlowStatus } from '../../flow/core/index.ts';
-import type { ApprovalRequest, Receipt } from '../../flow/index.ts';
+import type { SignalState } from '../engine/core/handlers/steps.ts';
+import type { FlowStatus } from '../engine/core/index.ts';
+import type { ApprovalRequest, Receipt } from '../engine/index.ts';
 import type { ListedContract } from '../catalog/contract-list.ts';
 import type { LoggedOutput } from '../subscriptions.ts';
 

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { StoreError } from '../../../core/ports/index.ts';
 import { isMoved } from '../../../runtime/embedded/store/history/history-moved.ts';
-import { readFlows } from '../../flow/inspection/inspect.ts';
+import { readFlows } from '../engine/inspection/inspect.ts';
 import { partitionDirectory } from '../names.ts';
 
 export function refuseEmbeddedFleet(home: string, name: string): void {

@@ -4,7 +4,7 @@
  * release checks nothing.
  */
 import { type Database, HISTORY_VERSIONS, migrate, migrateHistory, type Queryable } from '../../../runtime/postgres/index.ts';
-import type { FlowAgent } from '../../flow/core/index.ts';
+import type { FlowAgent } from '../engine/core/index.ts';
 import { everyNodeSupports, FEATURES } from './roster.ts';
 import type { ClusterView } from './types.ts';
 

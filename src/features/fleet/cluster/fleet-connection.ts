@@ -6,7 +6,7 @@ import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { queueInCluster } from '../backlog/postgres.ts';
-import type { PostgresClient } from '../../flow/transactions/types.ts';
+import type { PostgresClient } from '../engine/transactions/types.ts';
 import type { QueueInCluster } from '../backlog/queued-message.ts';
 import type { QueuedMessage } from '../backlog/table.ts';
 import { FleetConnection } from '../client/connection.ts';

@@ -12,8 +12,8 @@
 import { dirname } from 'node:path';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { formatPrometheus } from '../../../runtime/embedded/index.ts';
-import { requireInputContract } from '../../flow/client/client.ts';
-import type { Flow } from '../../flow/index.ts';
+import { requireInputContract } from '../engine/client/client.ts';
+import type { Flow } from '../engine/index.ts';
 import type { BackendContext, FleetBackend, StartedFleet } from '../backend.ts';
 import { fileBacklog } from '../backlog/file.ts';
 import { postgresBacklog, queueInCluster } from '../backlog/postgres.ts';

@@ -9,7 +9,7 @@ import { errorMessage } from '../../../core/kernel/index.ts';
 import type { HostCommands } from '../../../platform/host-commands.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import type { Database } from '../../../runtime/postgres/index.ts';
-import { adapters } from '../../flow/execution/run-log.ts';
+import { adapters } from '../engine/execution/run-log.ts';
 import { describeHostRefusals } from './asker.ts';
 import { assignHosts } from './assignment.ts';
 import type { ClusterEvent, Labels } from './options.ts';

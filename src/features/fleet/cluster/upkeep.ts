@@ -4,8 +4,8 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage } from '../../../core/kernel/index.ts';
-import type { Agent } from '../../flow/index.ts';
-import type { NodeUpkeep } from '../../flow/operations/meter.ts';
+import type { Agent } from '../engine/index.ts';
+import type { NodeUpkeep } from '../engine/operations/meter.ts';
 import { unlessAborted } from '../client/abort.ts';
 import type { Partitions } from '../partition/start.ts';
 import type { ClusterNode, NodePlugin } from './types.ts';

@@ -3,10 +3,10 @@
  * cursors, source positions and feature flags, and reports outputs, approvals and alerts as events.
  */
 import { pickTraceContext } from '../../../core/ports/trace-context.ts';
-import type { FlowClient } from '../../flow/client/client.ts';
-import { guarded } from '../../flow/definition/description.ts';
-import type { Drained, DrainOptions, Flow } from '../../flow/index.ts';
-import { type HostInternals, openFlowWith } from '../../flow/open.ts';
+import type { FlowClient } from '../engine/client/client.ts';
+import { guarded } from '../engine/definition/description.ts';
+import type { Drained, DrainOptions, Flow } from '../engine/index.ts';
+import { type HostInternals, openFlowWith } from '../engine/open.ts';
 import { CursorActor, FlagActor, PositionActor } from '../core/index.ts';
 import { LocalOutputLog } from './output-log.ts';
 import { ScheduleIndex } from '../schedules/schedule-index.ts';

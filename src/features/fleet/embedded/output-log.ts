@@ -1,7 +1,7 @@
 /** Gives subscriptions access to the output log of a fleet that runs in this process, and stores their cursors. */
 import { OverloadedError } from '../../../core/kernel/index.ts';
-import { FLOW_ACTOR, KEEP_OUTPUTS, type OutputRelease } from '../../flow/core/index.ts';
-import type { Flow } from '../../flow/index.ts';
+import { FLOW_ACTOR, KEEP_OUTPUTS, type OutputRelease } from '../engine/core/index.ts';
+import type { Flow } from '../engine/index.ts';
 import { type CursorMove, MoveCursor } from '../core/index.ts';
 import type { LoggedOutput, OutputLog, SubscribeOptions } from '../subscriptions.ts';
 import { askCursor } from '../ask.ts';

@@ -6,9 +6,9 @@ import type { Message, Part, Task } from '@a2a-js/sdk';
 import type { Client } from '@a2a-js/sdk/client';
 import { findInexactNumber, parseExactJson } from '../../../core/kernel/exact-json.ts';
 import { checkOptions, getField, is, isPlainObject, errorMessage, sha256Hex } from '../../../core/kernel/index.ts';
-import { warnOnce } from '../../flow/execution/replay-check.ts';
-import { NonRetryableError } from '../../flow/open.ts';
-import type { AgentContext } from '../../flow/index.ts';
+import { warnOnce } from '../engine/execution/replay-check.ts';
+import { NonRetryableError } from '../engine/open.ts';
+import type { AgentContext } from '../engine/index.ts';
 import {
   applyAnswer,
   excerpt,

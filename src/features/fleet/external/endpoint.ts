@@ -12,8 +12,8 @@ import {
   PAYLOAD_BYTES_MAX,
 } from '../../../core/kernel/index.ts';
 import { retryAfterMs } from '../../../runtime/embedded/retry-after.ts';
-import { NonRetryableError } from '../../flow/open.ts';
-import type { AgentContext } from '../../flow/index.ts';
+import { NonRetryableError } from '../engine/open.ts';
+import type { AgentContext } from '../engine/index.ts';
 import { excerpt, attemptMetadata } from './answer.ts';
 
 /**

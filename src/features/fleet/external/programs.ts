@@ -3,7 +3,7 @@
  * agent's processes so that they are stopped when the fleet closes.
  */
 import { checkArgument, ClosedError, is, type OptionRules } from '../../../core/kernel/index.ts';
-import type { AgentContext } from '../../flow/index.ts';
+import type { AgentContext } from '../engine/index.ts';
 import { Program, type ProgramSpec } from '../io/program.ts';
 
 /** The working directory and the environment of a program. */

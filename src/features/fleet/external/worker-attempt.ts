@@ -11,8 +11,8 @@
  */
 import { describeValue, NonDeterminismError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { NonRetryableError } from '../../flow/open.ts';
-import type { AgentContext } from '../../flow/index.ts';
+import { NonRetryableError } from '../engine/open.ts';
+import type { AgentContext } from '../engine/index.ts';
 import {
   checkResult,
   emitOutput,

@@ -3,9 +3,9 @@
  * request, and waits for its result with another.
  */
 import { describeValue, errorMessage } from '../../../core/kernel/index.ts';
-import { keepAwaited } from '../../flow/inference.ts';
-import { NonRetryableError } from '../../flow/open.ts';
-import type { AgentContext } from '../../flow/index.ts';
+import { keepAwaited } from '../engine/inference.ts';
+import { NonRetryableError } from '../engine/open.ts';
+import type { AgentContext } from '../engine/index.ts';
 import { type Line, pickFields } from './worker-line.ts';
 
 export class WorkerCallbacks {

@@ -3,9 +3,9 @@
  * validate the arguments.
  */
 import type { Contract } from '../../../core/protocol/index.ts';
-import { keepAwaited } from '../../flow/inference.ts';
-import type { AgentContext } from '../../flow/index.ts';
-import { DELIVERY_NAMES } from '../../flow/client/send-options.ts';
+import { keepAwaited } from '../engine/inference.ts';
+import type { AgentContext } from '../engine/index.ts';
+import { DELIVERY_NAMES } from '../engine/client/send-options.ts';
 import { requireContract } from './answer.ts';
 import { WorkerCallbacks } from './worker-callbacks.ts';
 import { type Line, pickFields } from './worker-line.ts';

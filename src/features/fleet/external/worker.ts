@@ -4,7 +4,7 @@
  */
 import { checkOptions, is, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../../core/protocol/index.ts';
-import type { AgentContext } from '../../flow/index.ts';
+import type { AgentContext } from '../engine/index.ts';
 import { external, type ExternalHandler } from './answer.ts';
 import { PROGRAM_RULES, type ProgramOptions, toProgramSpec } from './programs.ts';
 import type { WorkerProcess, WorkerSpec } from './worker-process.ts';

@@ -1,8 +1,8 @@
 /** Listing and changing feature flags: the methods of a fleet and of its clients, and the requests behind them. */
 import { randomUUID } from 'node:crypto';
 import { checkArgument, checkOptions, is, type OptionRule } from '../../../core/kernel/index.ts';
-import { loginName } from '../../flow/approvals/approval-signature.ts';
-import { aFlagValue, flagValueRule, type FeatureFlag, type FlagValue } from '../../flow/definition/flag.ts';
+import { loginName } from '../engine/approvals/approval-signature.ts';
+import { aFlagValue, flagValueRule, type FeatureFlag, type FlagValue } from '../engine/definition/flag.ts';
 import type { FlagChange, FlagSetting } from '../core/index.ts';
 import { declaredFlag, acceptsSetting, checkedFlagName } from './read.ts';
 import type { FlagStore } from './store.ts';

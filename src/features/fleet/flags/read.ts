@@ -2,8 +2,8 @@
  * Implements `ctx.flag`, which reads a feature flag for one message. The read is a durable step, so a replay gets the same value.
  */
 import { checkArgument, checkOptions, InvalidOptionError, is, sha256Hex } from '../../../core/kernel/index.ts';
-import { type FlowAgent, readOrderingKey } from '../../flow/core/index.ts';
-import { asFinal } from '../../flow/failures.ts';
+import { type FlowAgent, readOrderingKey } from '../engine/core/index.ts';
+import { asFinal } from '../engine/failures.ts';
 import {
   aFlag,
   aFlagName,
@@ -11,8 +11,8 @@ import {
   type FeatureFlag,
   type FlagValue,
   type ReadFlagOptions,
-} from '../../flow/definition/flag.ts';
-import type { AgentContext } from '../../flow/index.ts';
+} from '../engine/definition/flag.ts';
+import type { AgentContext } from '../engine/index.ts';
 import type { FlagSetting } from '../core/index.ts';
 import type { FlagStore } from './store.ts';
 

@@ -1,5 +1,5 @@
 /** Where the settings of feature flags are kept: in the fleet's host, which in a cluster is its first partition. */
-import type { Flow } from '../../flow/index.ts';
+import type { Flow } from '../engine/index.ts';
 import { ChangeFlag, type FlagChange, type FlagSetting } from '../core/index.ts';
 import { askFlags } from '../ask.ts';
 

@@ -6,8 +6,8 @@
  * rest: its `model.earlier` counts the messages before those that it recorded, and `model.thread` identifies its tool loop.
  */
 import type { Json } from '../../../core/kernel/index.ts';
-import { CHUNK_TABLE, type StreamEntry } from '../../flow/core/index.ts';
-import { type ModelMessage, type ModelPart, modelParts } from '../../flow/streams/model-messages.ts';
+import { CHUNK_TABLE, type StreamEntry } from '../engine/core/index.ts';
+import { type ModelMessage, type ModelPart, modelParts } from '../engine/streams/model-messages.ts';
 import type { TimelineEvent } from './events.ts';
 import { joinPrompt, type PromptMessage } from './prompt-chain.ts';
 import { readTable } from './read-table.ts';

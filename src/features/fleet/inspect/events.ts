@@ -12,8 +12,8 @@ import { basename } from 'node:path';
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import type { ErrorInfo, Json } from '../../../core/kernel/index.ts';
 import type { ActivityOutcome } from '../../../core/ports/index.ts';
-import { CALLBACK_STEP } from '../../flow/client/callbacks.ts';
-import { errorInfo, type Failure, type ModelNote, type RunOutcome, SharedValuesByItem } from '../../flow/core/index.ts';
+import { CALLBACK_STEP } from '../engine/client/callbacks.ts';
+import { errorInfo, type Failure, type ModelNote, type RunOutcome, SharedValuesByItem } from '../engine/core/index.ts';
 import {
   type EntryFact,
   type Facts,

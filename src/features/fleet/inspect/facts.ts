@@ -16,9 +16,9 @@ import type { Envelope } from '../../../core/protocol/index.ts';
 import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
 import { fromHistory } from '../../../runtime/embedded/store/history/history.ts';
 import { commitWrites } from '../../../runtime/embedded/store/history/history-mentions.ts';
-import { ambiguousId } from '../../flow/client/chosen-ids.ts';
-import { idempotencyKeyForName } from '../../flow/client/client.ts';
-import * as flow from '../../flow/core/index.ts';
+import { ambiguousId } from '../engine/client/chosen-ids.ts';
+import { idempotencyKeyForName } from '../engine/client/client.ts';
+import * as flow from '../engine/core/index.ts';
 import type { FleetSource, PartitionReader } from './source.ts';
 
 const FACTS_MAX = 20_000;

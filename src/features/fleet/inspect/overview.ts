@@ -4,8 +4,8 @@
 import { join } from 'node:path';
 import type { StoredRecord } from '../../../core/ports/index.ts';
 import { readStore } from '../../../runtime/embedded/store/reading.ts';
-import { type FlowStatus, readStatus, STATUS_TABLES } from '../../flow/core/index.ts';
-import { type FlowHalt, readFlowHalt } from '../../flow/inspection/halt-state.ts';
+import { type FlowStatus, readStatus, STATUS_TABLES } from '../engine/core/index.ts';
+import { type FlowHalt, readFlowHalt } from '../engine/inspection/halt-state.ts';
 import type { ClusterClient } from '../cluster/client.ts';
 import { type ClusterStatus, readClusterStatus } from '../cluster/control/status.ts';
 import { partitionDirectory } from '../names.ts';
@@ -35,7 +35,7 @@ export async function embeddedOverview(home: string, source: FleetSource, outlin
     kind: isFleet ? 'fleet' : 'flow',
     state: isRunning ? (readFlowHalt(home, `host flow/${name}`) ?? 'running') : 'stopped',
     status: live ?? (await storedStatus(source.partitions[0]!)),
-    letters: (await import('../../flow/inspection/inspect.ts')).lettersByAgent(store),
+    letters: (await import('../engine/inspection/inspect.ts')).lettersByAgent(store),
     cluster: null,
   };
 }

@@ -4,7 +4,7 @@ import type { MentionsPage } from '../../../core/ports/history.ts';
 import { BLOB_FIELD, referencedBlob } from '../../../core/protocol/index.ts';
 import { fromHistory } from '../../../runtime/embedded/store/history/history.ts';
 import { commitWrites } from '../../../runtime/embedded/store/history/history-mentions.ts';
-import { decodeMessageRecord, FLOW_ACTOR, PAYLOAD_TABLE } from '../../flow/core/index.ts';
+import { decodeMessageRecord, FLOW_ACTOR, PAYLOAD_TABLE } from '../engine/core/index.ts';
 import type { FleetSource, PartitionReader } from './source.ts';
 import { withoutEncrypted } from './values.ts';
 

@@ -2,7 +2,7 @@
  * Joins the recorded parts of a prompt. A model call records the end of its prompt, and the hash of the messages before that (see
  * `ModelNote.link`). Only a call whose whole prompt has this hash supplies those messages, so nothing is guessed.
  */
-import { answerHash, type ModelMessage, type ModelNote, type ModelPart } from '../../flow/streams/model-messages.ts';
+import { answerHash, type ModelMessage, type ModelNote, type ModelPart } from '../engine/streams/model-messages.ts';
 import type { Cost, TimelineEvent } from './events.ts';
 
 export type PromptMessage = Omit<ModelMessage, 'at' | 'answerHash'> & { readonly cost?: Cost };

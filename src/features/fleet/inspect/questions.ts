@@ -1,8 +1,8 @@
 /** Reads the questions that wait for the people of a fleet (its `person` members) from its committed records. */
 import type { Json } from '../../../core/kernel/index.ts';
 import { referencedBlob } from '../../../core/protocol/stored-payload.ts';
-import * as flow from '../../flow/core/index.ts';
-import { loadPayload } from '../../flow/storage/payloads.ts';
+import * as flow from '../engine/core/index.ts';
+import { loadPayload } from '../engine/storage/payloads.ts';
 import { readTable } from './read-table.ts';
 import type { FleetSource, PartitionReader, StoredOutline } from './source.ts';
 

@@ -4,7 +4,7 @@
  */
 import type { TableOf } from '../../../core/ports/index.ts';
 import { recordPages } from '../../../runtime/embedded/pages.ts';
-import { FLOW_ACTOR } from '../../flow/core/plan.ts';
+import { FLOW_ACTOR } from '../engine/core/plan.ts';
 import type { PartitionReader } from './source.ts';
 
 const PAGE_RECORDS = 2000;

@@ -1,8 +1,8 @@
 /** Previews the retry of a dead letter of a fleet or flow: which finished steps it will skip, and which it will repeat. */
 import { basename } from 'node:path';
 import { type DeadLetter, findFutileRetry } from '../../../core/contracts/host.ts';
-import { FLOW_ACTOR, StepLog } from '../../flow/core/index.ts';
-import { readSteps, type RecordReader } from '../../flow/inspection/open-messages.ts';
+import { FLOW_ACTOR, StepLog } from '../engine/core/index.ts';
+import { readSteps, type RecordReader } from '../engine/inspection/open-messages.ts';
 import type { FleetSource } from './source.ts';
 
 export interface RetryPlan {

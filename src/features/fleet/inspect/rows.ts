@@ -7,7 +7,7 @@ import {
   type ItemRecord,
   OUTPUT_AGENT,
   TOOL_AGENT,
-} from '../../flow/core/index.ts';
+} from '../engine/core/index.ts';
 
 /**
  * The states of an unfinished item, in order of precedence. One input can cause several items, and its own state is the first in

@@ -2,7 +2,7 @@
  * Computes time series of a fleet's throughput, latency, failures and spending, from the periodic samples of cumulative counters
  * that each partition stores. It reads no history.
  */
-import * as flow from '../../flow/core/index.ts';
+import * as flow from '../engine/core/index.ts';
 import { readTable } from './read-table.ts';
 import type { FleetSource, PartitionReader } from './source.ts';
 

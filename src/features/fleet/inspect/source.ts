@@ -14,8 +14,8 @@ import { type EntryProof, issueProof } from '../../../runtime/embedded/store/led
 import { queryStore, readStore } from '../../../runtime/embedded/store/reading.ts';
 import { searchFile } from '../../../runtime/embedded/store/search/search-file.ts';
 import type { SearchTables } from '../../../runtime/embedded/store/search/search-tables.ts';
-import type { FlowAgent, PersonAccess } from '../../flow/core/index.ts';
-import { FLOW_ACTOR } from '../../flow/core/plan.ts';
+import type { FlowAgent, PersonAccess } from '../engine/core/index.ts';
+import { FLOW_ACTOR } from '../engine/core/plan.ts';
 import { partitionDirectory } from '../names.ts';
 
 export interface PartitionReader {

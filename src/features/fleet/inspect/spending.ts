@@ -2,11 +2,11 @@
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { recordPages } from '../../../runtime/embedded/pages.ts';
 import { recordValue } from '../../../core/ports/tables.ts';
-import type * as flow from '../../flow/core/index.ts';
-import { BUDGET_TABLE, ZERO, addAmounts } from '../../flow/core/limits/budgets.ts';
-import { FLOW_ACTOR, WHOLE } from '../../flow/core/plan.ts';
-import { SAMPLE_TABLE } from '../../flow/core/reports/series.ts';
-import { SPENDING_HEAD_TABLE, SPENDING_TABLE, USER_SPENDING_TABLE, dayPrefix } from '../../flow/core/limits/spending.ts';
+import type * as flow from '../engine/core/index.ts';
+import { BUDGET_TABLE, ZERO, addAmounts } from '../engine/core/limits/budgets.ts';
+import { FLOW_ACTOR, WHOLE } from '../engine/core/plan.ts';
+import { SAMPLE_TABLE } from '../engine/core/reports/series.ts';
+import { SPENDING_HEAD_TABLE, SPENDING_TABLE, USER_SPENDING_TABLE, dayPrefix } from '../engine/core/limits/spending.ts';
 import { readTable } from './read-table.ts';
 import type { FleetSource, PartitionReader } from './source.ts';
 

@@ -1,9 +1,9 @@
 /** Reads the committed states of a fleet's agent (one for each ordering key), and the instances of its shards, from all partitions. */
 import { canonicalJson, type Json, sha256Hex } from '../../../core/kernel/index.ts';
 import { recordValue } from '../../../core/ports/tables.ts';
-import { decodeValue } from '../../flow/storage/values.ts';
-import { FLOW_ACTOR, INSTANCE_TABLE, STATE_TABLE, stateOwner, type StatePart, statePrefix } from '../../flow/core/index.ts';
-import { readState } from '../../flow/storage/state-text.ts';
+import { decodeValue } from '../engine/storage/values.ts';
+import { FLOW_ACTOR, INSTANCE_TABLE, STATE_TABLE, stateOwner, type StatePart, statePrefix } from '../engine/core/index.ts';
+import { readState } from '../engine/storage/state-text.ts';
 import type { PoolRecord } from '../shards/instance-types.ts';
 import type { FleetSource } from './source.ts';
 import { readTable } from './read-table.ts';

@@ -8,7 +8,7 @@ import { canonicalJson, getField, type Json, splitScopedKey } from '../../../cor
 import { type MessageMetadata, pickMetadata } from '../../../core/structures/message-metadata.ts';
 import { fromHistory } from '../../../runtime/embedded/store/history/history.ts';
 import { recordValue } from '../../../core/ports/tables.ts';
-import { FLOW_ACTOR, ITEM_TABLE, type ItemRecord, OUTPUT_AGENT } from '../../flow/core/index.ts';
+import { FLOW_ACTOR, ITEM_TABLE, type ItemRecord, OUTPUT_AGENT } from '../engine/core/index.ts';
 import { type Cost, Timeline, type TimelineEvent } from './events.ts';
 import { Facts } from './facts.ts';
 import { type MessageState, OPEN_STATES, toMessageRow } from './rows.ts';

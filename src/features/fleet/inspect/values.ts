@@ -5,9 +5,9 @@
 import { type Json, StorageError } from '../../../core/kernel/index.ts';
 import { referencedBlob } from '../../../core/protocol/index.ts';
 import type { Blobs } from '../../../runtime/embedded/blobs.ts';
-import { isSharedResult } from '../../flow/core/index.ts';
-import { loadPayload } from '../../flow/storage/payloads.ts';
-import { readableValue } from '../../flow/storage/values.ts';
+import { isSharedResult } from '../engine/core/index.ts';
+import { loadPayload } from '../engine/storage/payloads.ts';
+import { readableValue } from '../engine/storage/values.ts';
 
 const INLINE_BYTES_MAX = 4096;
 const HIDDEN = '[encrypted]';

@@ -13,7 +13,7 @@ import { operationName } from '../../../core/structures/plain-names.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
 import { HALT_MODES } from '../../../core/protocol/halts/halt-levels.ts';
 import type { HaltRow } from '../../../platform/halt/types.ts';
-import * as flow from '../../flow/core/index.ts';
+import * as flow from '../engine/core/index.ts';
 import type { FleetOverview } from './overview.ts';
 import { readTable } from './read-table.ts';
 import type { FleetSource, StoredOutline } from './source.ts';

@@ -4,11 +4,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import { errorMessage } from '../../../core/kernel/index.ts';
 import { backoffMs } from '../../../core/structures/retry.ts';
-import { type Charge, RESERVED_BY_OTHERS } from '../../flow/core/limits/budgets.ts';
-import { acceptSpend, modelSpend, spendDetails } from '../../flow/definition/usage.ts';
-import { CallEstimator } from '../../flow/spending/call-estimates.ts';
-import { unobserved } from '../../flow/spending/observed-calls.ts';
-import { warnUnpriced } from '../../flow/spending/warnings.ts';
+import { type Charge, RESERVED_BY_OTHERS } from '../engine/core/limits/budgets.ts';
+import { acceptSpend, modelSpend, spendDetails } from '../engine/definition/usage.ts';
+import { CallEstimator } from '../engine/spending/call-estimates.ts';
+import { unobserved } from '../engine/spending/observed-calls.ts';
+import { warnUnpriced } from '../engine/spending/warnings.ts';
 import type { MemoryOptions } from '../../memory/index.ts';
 import type { FleetDefinition } from '../types.ts';
 

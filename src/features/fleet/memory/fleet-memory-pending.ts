@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { errorMessage, StorageError } from '../../../core/kernel/index.ts';
 import { syncPath, writeAtomic } from '../../../runtime/embedded/atomic-file.ts';
 import { loadDataKey } from '../../../runtime/embedded/store/encryption.ts';
-import { NonRetryableError } from '../../flow/index.ts';
+import { NonRetryableError } from '../engine/index.ts';
 import { pendingDirectory, pendingFiles } from '../../memory/pending-learns.ts';
 import { memoryHost, partitionDirectory } from '../names.ts';
 import type { PendingLearn } from './context-methods.ts';

@@ -8,7 +8,7 @@ import type { memory } from '../../../core/contracts/index.ts';
 import { ClosedError } from '../../../core/kernel/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
 import { hostId } from '../../../platform/host-address.ts';
-import { NonRetryableError } from '../../flow/index.ts';
+import { NonRetryableError } from '../engine/index.ts';
 import { MemoryRefused } from '../../memory/errors.ts';
 import type { Memory, MemoryOptions } from '../../memory/index.ts';
 import { MEMORY_REALM } from '../../memory/location.ts';

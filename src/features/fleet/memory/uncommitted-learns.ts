@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { DEAD_TABLE, HOST_ACTOR } from '../../../core/contracts/host.ts';
 import type { OpenHost } from '../../../platform/open-host.ts';
 import { recordPages } from '../../../runtime/embedded/pages.ts';
-import { FLOW_ACTOR, ITEM_TABLE, PAYLOAD_TABLE } from '../../flow/core/index.ts';
+import { FLOW_ACTOR, ITEM_TABLE, PAYLOAD_TABLE } from '../engine/core/index.ts';
 import { MEMORY_AGENT, type PendingLearn, type RecallStore } from './context-methods.ts';
 
 const SWEEP_MS = 1000; // the sweep interval while requests that this process stored may still be committed

@@ -8,8 +8,8 @@ import { canonicalJson, type Json, errorMessage, sha256Hex, SkeinError } from '.
 import type { TraceContext } from '../../../core/ports/index.ts';
 import type { GatherRequest, GatherTarget } from '../../../platform/gather-types.ts';
 import { failWith, type Span, startSpan } from '../../../platform/tracing/spans.ts';
-import type { Charge } from '../../flow/core/index.ts';
-import { MESH_AGENT } from '../../flow/core/plan.ts';
+import type { Charge } from '../engine/core/index.ts';
+import { MESH_AGENT } from '../engine/core/plan.ts';
 import { operationCaller } from '../names.ts';
 import type { FleetDefinition } from '../types.ts';
 import type { AgentCalls } from './gather/gather-agents.ts';

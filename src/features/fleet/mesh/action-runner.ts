@@ -9,13 +9,13 @@
 import { truncateAfter } from '../../../core/kernel/truncate.ts';
 import { CancelledError, checkArgument, is, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import type { ActionContext, ActionHandlers } from '../../flow/definition/actions.ts';
+import type { ActionContext, ActionHandlers } from '../engine/definition/actions.ts';
 import type { ConflictType, HostEffect, HostInput, HostOperation } from '../../mesh/core/index.ts';
 import type { MeshClock } from './alarm.ts';
 import { aConflictType } from './members/member-lines.ts';
 import { forEachWithin } from './spin-limit.ts';
-import type { Spend } from '../../flow/core/index.ts';
-import { acceptSpend } from '../../flow/definition/usage.ts';
+import type { Spend } from '../engine/core/index.ts';
+import { acceptSpend } from '../engine/definition/usage.ts';
 import { operationKey } from './operation-key.ts';
 
 const REASON_CHARS_MAX = 500; // short, because a reason is stored for each member

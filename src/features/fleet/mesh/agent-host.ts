@@ -6,7 +6,7 @@
  * the agent's functions.
  */
 import { randomUUID } from 'node:crypto';
-import type { Acting } from '../../flow/definition/actions.ts';
+import type { Acting } from '../engine/definition/actions.ts';
 import { type HostEffect, type HostInput, MemberHost } from '../../mesh/core/index.ts';
 import { Driver } from './driver.ts';
 import { AGENT_LABEL } from './members/member-info.ts';

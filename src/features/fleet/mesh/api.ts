@@ -5,8 +5,8 @@
 import { randomUUID } from 'node:crypto';
 import { checkArgument, checkOptions, is, SkeinError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { anAction } from '../../flow/definition/member-rules.ts';
-import { acceptPayload } from '../../flow/storage/payloads.ts';
+import { anAction } from '../engine/definition/member-rules.ts';
+import { acceptPayload } from '../engine/storage/payloads.ts';
 import type { ActRequest, MeshHealth } from '../../mesh/core/index.ts';
 import { unlessAborted } from '../client/abort.ts';
 import { ACT_RULES, CASCADE_RULES, checkCombination, findAway, someNames, type VerbTransport } from './requests.ts';

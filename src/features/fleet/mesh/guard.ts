@@ -12,8 +12,8 @@ import { openActiveGate } from '../../../platform/policy/policy.ts';
 import { withAncestors } from '../../../core/protocol/halts/halt-order.ts';
 import { LEASE_LIFE } from '../../../core/protocol/index.ts';
 import { HaltRegister, PolicyFiles, watchHalts } from '../../../runtime/embedded/index.ts';
-import { fleetRestriction } from '../../flow/approvals/approval-setup.ts';
-import { FLOW_REALM } from '../../flow/inspection/inspect.ts';
+import { fleetRestriction } from '../engine/approvals/approval-setup.ts';
+import { FLOW_REALM } from '../engine/inspection/inspect.ts';
 import { agentAddress, operationCaller } from '../names.ts';
 import type { FleetDefinition } from '../types.ts';
 

@@ -6,18 +6,18 @@
 import { checkArgument, checkOptions, type Id, is, type OptionRules, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
 import { aContract, type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 import type { GatherResult } from '../../../platform/gather-types.ts';
-import { anAction } from '../../flow/definition/member-rules.ts';
-import { findInvalidReserve } from '../../flow/core/limits/budgets.ts';
-import { MESH_AGENT, MESH_TYPE } from '../../flow/core/plan.ts';
-import type { Agent, AgentContext } from '../../flow/index.ts';
-import { agent, NonRetryableError } from '../../flow/open.ts';
-import { acceptPayload } from '../../flow/storage/payloads.ts';
+import { anAction } from '../engine/definition/member-rules.ts';
+import { findInvalidReserve } from '../engine/core/limits/budgets.ts';
+import { MESH_AGENT, MESH_TYPE } from '../engine/core/plan.ts';
+import type { Agent, AgentContext } from '../engine/index.ts';
+import { agent, NonRetryableError } from '../engine/open.ts';
+import { acceptPayload } from '../engine/storage/payloads.ts';
 import { GATHER_RULES } from '../../mesh/gather/options.ts';
 import type { ExternalResult } from '../keys/external-result.ts';
 import { handlerOperationId } from '../names.ts';
 import { ACT_RULES, CASCADE_RULES } from './requests.ts';
 import type { ActResult, CascadeResult } from './types.ts';
-import { withWork, WORK_KEY_PREFIX } from '../../flow/execution/work-ids.ts';
+import { withWork, WORK_KEY_PREFIX } from '../engine/execution/work-ids.ts';
 
 /**
  * An operation that finds no members is retried up to this many attempts, because after a restart the members in other processes

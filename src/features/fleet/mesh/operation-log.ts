@@ -10,7 +10,7 @@ import { type TableOf, recordValue } from '../../../core/ports/tables.ts';
 import { hostId } from '../../../platform/host-address.ts';
 import { openHost } from '../../../platform/open-host.ts';
 import { fileBlobs } from '../../../runtime/embedded/index.ts';
-import { loadPayload, storePayload } from '../../flow/storage/payloads.ts';
+import { loadPayload, storePayload } from '../engine/storage/payloads.ts';
 import type { OperationRecords, SectorRecord } from '../../mesh/core/index.ts';
 import { OPERATION_REALM } from '../names.ts';
 import type { FleetDefinition } from '../types.ts';

@@ -14,7 +14,7 @@ import {
   errorMessage,
   TIMER_MS_MAX,
 } from '../../../core/kernel/index.ts';
-import { acceptPayload } from '../../flow/storage/payloads.ts';
+import { acceptPayload } from '../engine/storage/payloads.ts';
 import type { FleetEvent } from '../types.ts';
 import { meshFromTransport } from './api.ts';
 import type { MeshRequest } from './requests.ts';

@@ -3,7 +3,7 @@ import type { Contract } from '../../../core/protocol/index.ts';
 import type { MeshHealth } from '../../mesh/core/index.ts';
 import type { GatherMethod } from './gather/gather-method.ts';
 import type { MeshTextMethods } from './verb-types.ts';
-import type { ActOptions, ActResult, CascadeOptions, CascadeResult } from '../../flow/definition/mesh-types.ts';
+import type { ActOptions, ActResult, CascadeOptions, CascadeResult } from '../engine/definition/mesh-types.ts';
 
 export type {
   ActCounts,
@@ -15,7 +15,7 @@ export type {
   HandlerGatherOptions,
   MemberOutcome,
   MemberSelector,
-} from '../../flow/definition/mesh-types.ts';
+} from '../engine/definition/mesh-types.ts';
 
 /** The members of a fleet: its agents, and the processes that have joined it. */
 export interface FleetMesh extends MeshTextMethods {

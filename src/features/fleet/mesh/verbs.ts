@@ -18,8 +18,8 @@ import {
 } from '../../../core/kernel/index.ts';
 import type { GatherChoice, GatherFailure, GatherResult } from '../../../platform/gather-types.ts';
 import { activeTrace } from '../../../platform/tracing/spans.ts';
-import { Ask, Broadcast } from '../../flow/definition/member-rules.ts';
-import { acceptPayload } from '../../flow/storage/payloads.ts';
+import { Ask, Broadcast } from '../engine/definition/member-rules.ts';
+import { acceptPayload } from '../engine/storage/payloads.ts';
 import { GATHER_RULES } from '../../mesh/gather/options.ts';
 import { amountToCount } from '../../mesh/gather/tally.ts';
 import { TASK_PREFIX } from '../names.ts';

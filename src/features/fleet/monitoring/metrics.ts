@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { type Alert, STORE_FAILING } from '../../../core/governance/index.ts';
 import { errorMessage } from '../../../core/kernel/index.ts';
 import { formatPrometheus, HaltRegister, type Metrics, type Readiness } from '../../../runtime/embedded/index.ts';
-import type { Flow } from '../../flow/index.ts';
+import type { Flow } from '../engine/index.ts';
 import { fleetHaltScopes } from '../names.ts';
 
 export async function renderFleetMetrics(

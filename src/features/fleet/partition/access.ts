@@ -8,16 +8,16 @@
  * - With a `user`, only that user's message is found. `scope` is the user in whose namespace a name is looked up.
  */
 import { isId, SkeinError } from '../../../core/kernel/index.ts';
-import { findByChosenId, hasExpired, type IdLookup } from '../../flow/client/chosen-ids.ts';
-import { approvalId, type Layout, hashToPartition } from '../../flow/core/index.ts';
-import type { MessageAccess, MessagePart } from '../../flow/client/message-access.ts';
-import { idStem } from '../../flow/client/reused-ids.ts';
-import { deriveMessageId } from '../../flow/client/send-options.ts';
-import { notUpgraded } from '../../flow/client/user-addresses.ts';
+import { findByChosenId, hasExpired, type IdLookup } from '../engine/client/chosen-ids.ts';
+import { approvalId, type Layout, hashToPartition } from '../engine/core/index.ts';
+import type { MessageAccess, MessagePart } from '../engine/client/message-access.ts';
+import { idStem } from '../engine/client/reused-ids.ts';
+import { deriveMessageId } from '../engine/client/send-options.ts';
+import { notUpgraded } from '../engine/client/user-addresses.ts';
 import { remoteAccess } from '../client/remote-access.ts';
 import type { PartitionLink } from './link.ts';
 import { partitionOfInput } from './sender.ts';
-import { joinSlices, type ListedThread, sliceAnswer } from '../../flow/storage/thread-queries.ts';
+import { joinSlices, type ListedThread, sliceAnswer } from '../engine/storage/thread-queries.ts';
 
 export type ClusterAccess = MessageAccess & Pick<IdLookup, 'byName'>;
 

@@ -5,7 +5,7 @@
 import { canonicalJson, type Json } from '../../../core/kernel/index.ts';
 import { referencedBlob } from '../../../core/protocol/index.ts';
 import type { Blobs } from '../../../runtime/embedded/index.ts';
-import { decodeMessageRecord, type TransferBatch } from '../../flow/core/index.ts';
+import { decodeMessageRecord, type TransferBatch } from '../engine/core/index.ts';
 import type { PartitionRequest } from './requests.ts';
 
 type Transfer = TransferBatch['transfers'][number];

@@ -4,7 +4,7 @@
  * It stores nothing, so any node can take over.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fleetStep, fleetVerdict, type FlowAgent } from '../../flow/core/index.ts';
+import { fleetStep, fleetVerdict, type FlowAgent } from '../engine/core/index.ts';
 import type { ClusterNode } from '../cluster/types.ts';
 import { partitionHost } from '../names.ts';
 import type { PartitionLink } from './link.ts';

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { CancelledError, SkeinError } from '../../../core/kernel/index.ts';
 import { activeTrace } from '../../../platform/tracing/spans.ts';
 import { InterruptedError } from '../../../runtime/embedded/index.ts';
-import { NonRetryableError } from '../../flow/index.ts';
+import { NonRetryableError } from '../engine/index.ts';
 import type { ClusterLink } from '../cluster/types.ts';
 import { shardName } from '../names.ts';
 import type { Caller } from '../memory/context-methods.ts';

@@ -6,7 +6,7 @@
  * was denied a slot, it joins a waiting line. Waiting partitions are woken one at a time, by the priority of their next message.
  * The woken partition has the *turn*: it may take all free slots, until it calls `settle`.
  */
-import type { FlowAgent, RateLimit, SharedLimits } from '../../flow/core/index.ts';
+import type { FlowAgent, RateLimit, SharedLimits } from '../engine/core/index.ts';
 
 // A partition may reuse its slots for this long before it yields, so that its short handlers can be committed together.
 const SLICE_MS = 50;

@@ -3,7 +3,7 @@
  * `region=eu`, that a node must have to own the partition and so run the agent.
  */
 import { canonicalJson, InvalidOptionError } from '../../../core/kernel/index.ts';
-import type { FlowAgent, Layout } from '../../flow/core/index.ts';
+import type { FlowAgent, Layout } from '../engine/core/index.ts';
 import type { Labels } from '../cluster/options.ts';
 import { PARTITIONS_MAX } from '../names.ts';
 

@@ -5,15 +5,15 @@
 import type { Json, QuestionOf } from '../../../core/kernel/index.ts';
 import type { DeadLetter } from '../../../core/contracts/host.ts';
 import type { Askable } from '../../../platform/ask.ts';
-import type { Input } from '../../flow/client/input.ts';
-import type { Advance, TransferBatch, FlowStatus, TransferReceipt } from '../../flow/core/index.ts';
-import type { OnBehalf, RetryOptions, Receipt, ApprovalRequest, FlowOutput } from '../../flow/index.ts';
-import type { AccessRequest } from '../../flow/client/message-access.ts';
+import type { Input } from '../engine/client/input.ts';
+import type { Advance, TransferBatch, FlowStatus, TransferReceipt } from '../engine/core/index.ts';
+import type { OnBehalf, RetryOptions, Receipt, ApprovalRequest, FlowOutput } from '../engine/index.ts';
+import type { AccessRequest } from '../engine/client/message-access.ts';
 import type { FlagChange, PositionChange } from '../core/index.ts';
 import type { JobRequest, Slice } from '../users/jobs.ts';
 import type { PartitionTask } from '../users/types.ts';
 import type { WireError } from '../client/wire.ts';
-import type { Charge } from '../../flow/core/limits/budgets.ts';
+import type { Charge } from '../engine/core/limits/budgets.ts';
 import type { SchedulePage, ScheduleQuery } from '../schedules/schedule-pages.ts';
 import type { LoggedOutput } from '../subscriptions.ts';
 

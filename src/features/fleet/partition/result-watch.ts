@@ -3,7 +3,7 @@
  * map lookup and not a query. Watches that are no longer polled are dropped.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { FlowClient } from '../../flow/client/client.ts';
+import type { FlowClient } from '../engine/client/client.ts';
 import { decodeError, encodeError } from '../client/wire.ts';
 import { takeBatch, isTransientPartitionError, type PartitionReply } from './requests.ts';
 

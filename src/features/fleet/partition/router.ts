@@ -19,8 +19,8 @@ import {
 } from '../../../core/kernel/index.ts';
 import type { AnswerTo } from '../../../core/kernel/queries.ts';
 import { type Contract, isContract } from '../../../core/protocol/index.ts';
-import { findRecipient, signalSender } from '../../flow/client/chosen-ids.ts';
-import { acceptInput, acceptRetryOptions, anId, requireInputContract, inputContracts } from '../../flow/client/client.ts';
+import { findRecipient, signalSender } from '../engine/client/chosen-ids.ts';
+import { acceptInput, acceptRetryOptions, anId, requireInputContract, inputContracts } from '../engine/client/client.ts';
 import {
   type FlowAgent,
   type FlowPlan,
@@ -29,17 +29,17 @@ import {
   OUTPUT_PARTITION,
   owningPartition,
   stateOwner,
-} from '../../flow/core/index.ts';
-import type { Flow, FlowOutput, OnBehalf, Receipt, ResultOptions, RetryOptions, SendOptions } from '../../flow/index.ts';
-import { messageMethods, withMessageId } from '../../flow/client/message-methods.ts';
-import { aName } from '../../flow/operations/operations.ts';
-import { acceptPayload } from '../../flow/storage/payloads.ts';
-import { newId, resultWithin } from '../../flow/client/real-time.ts';
-import { aMessageId, deriveMessageId, calledId, warnOfConflict } from '../../flow/client/send-options.ts';
-import { openSigner } from '../../flow/approvals/signer.ts';
-import { notUpgraded } from '../../flow/client/user-addresses.ts';
-import { encodeValue } from '../../flow/storage/values.ts';
-import { askFlow } from '../../flow/ask.ts';
+} from '../engine/core/index.ts';
+import type { Flow, FlowOutput, OnBehalf, Receipt, ResultOptions, RetryOptions, SendOptions } from '../engine/index.ts';
+import { messageMethods, withMessageId } from '../engine/client/message-methods.ts';
+import { aName } from '../engine/operations/operations.ts';
+import { acceptPayload } from '../engine/storage/payloads.ts';
+import { newId, resultWithin } from '../engine/client/real-time.ts';
+import { aMessageId, deriveMessageId, calledId, warnOfConflict } from '../engine/client/send-options.ts';
+import { openSigner } from '../engine/approvals/signer.ts';
+import { notUpgraded } from '../engine/client/user-addresses.ts';
+import { encodeValue } from '../engine/storage/values.ts';
+import { askFlow } from '../engine/ask.ts';
 import { unlessAborted } from '../client/abort.ts';
 import type { OutputLog } from '../subscriptions.ts';
 import { type ClusterAccess, clusterAccess } from './access.ts';

@@ -20,11 +20,11 @@ import {
   placementAgent,
   receivedTypes,
   hashToPartition,
-} from '../../flow/core/index.ts';
-import type { Receipt } from '../../flow/index.ts';
-import { type WaitingSend, WaitingSends } from '../../flow/client/admission.ts';
-import { idempotencyKeyForName } from '../../flow/client/client.ts';
-import { userOfInput } from '../../flow/client/user-addresses.ts';
+} from '../engine/core/index.ts';
+import type { Receipt } from '../engine/index.ts';
+import { type WaitingSend, WaitingSends } from '../engine/client/admission.ts';
+import { idempotencyKeyForName } from '../engine/client/client.ts';
+import { userOfInput } from '../engine/client/user-addresses.ts';
 import { decodeError } from '../client/wire.ts';
 import type { PartitionLink } from './link.ts';
 import { takeBatch, type SentInput } from './requests.ts';

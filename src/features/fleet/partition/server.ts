@@ -8,7 +8,7 @@ import { OverloadedError, SkeinError, type Json } from '../../../core/kernel/ind
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { Blobs, ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
 import { type AsyncHandlers, dispatchRequest } from '../../../platform/ask.ts';
-import type { FlowClient } from '../../flow/client/client.ts';
+import type { FlowClient } from '../engine/client/client.ts';
 import {
   AdvanceIntent,
   type FlowStatus,
@@ -16,11 +16,11 @@ import {
   statePrefix,
   type StreamTotals,
   type TransferReceipt,
-} from '../../flow/core/index.ts';
-import type { Flow, Receipt } from '../../flow/index.ts';
-import { decodeValue } from '../../flow/storage/values.ts';
-import { localMessageAccess } from '../../flow/open.ts';
-import { askFlow } from '../../flow/ask.ts';
+} from '../engine/core/index.ts';
+import type { Flow, Receipt } from '../engine/index.ts';
+import { decodeValue } from '../engine/storage/values.ts';
+import { localMessageAccess } from '../engine/open.ts';
+import { askFlow } from '../engine/ask.ts';
 import { SavePositions } from '../core/index.ts';
 import { hostFlags } from '../flags/store.ts';
 import { AccessServer } from '../client/remote-access.ts';

@@ -1,6 +1,6 @@
 /** Merges the statuses of a clustered fleet's partitions into the status of the whole fleet. */
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
-import { type AgentStatus, type BudgetStatus, type FlowStatus, sumTallies } from '../../flow/core/index.ts';
+import { type AgentStatus, type BudgetStatus, type FlowStatus, sumTallies } from '../engine/core/index.ts';
 
 /**
  * Counts are summed, and a latency is the highest of any partition. In a status, `whole` has the end-to-end figures of the fleet,

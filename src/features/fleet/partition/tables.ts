@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { InvalidOptionError, sha256Hex } from '../../../core/kernel/index.ts';
 import { hostId } from '../../../platform/host-address.ts';
 import { type Database, retryDuringOutage, migrate } from '../../../runtime/postgres/index.ts';
-import { burstSize, type Layout, type RateLimit } from '../../flow/core/index.ts';
+import { burstSize, type Layout, type RateLimit } from '../engine/core/index.ts';
 import { isLive, readRoster } from '../cluster/roster.ts';
 import type { Labels } from '../cluster/options.ts';
 import { partitionHost } from '../names.ts';

@@ -1,7 +1,7 @@
 /** The `ctx` that a remote member's functions get. One process may create tens of thousands for each operation. */
 import { errorMessage, SkeinError } from '../../../core/kernel/errors.ts';
 import { checkArgument, is } from '../../../core/kernel/options.ts';
-import type { ActionContext } from '../../flow/definition/actions.ts';
+import type { ActionContext } from '../engine/definition/actions.ts';
 import type { ConflictType } from '../../mesh/core/index.ts';
 import type { AnswerContext } from '../mesh/members/join-types.ts';
 import { operationKey } from '../mesh/operation-key.ts';

@@ -1,7 +1,7 @@
 /** Keeps what a remote member reports with `ctx.spend` until a node confirms it, also across connections. */
 import { InvalidDataError } from '../../../core/kernel/errors.ts';
 import { checkOptions, is } from '../../../core/kernel/options.ts';
-import type { SpendReport } from '../../flow/definition/context.ts';
+import type { SpendReport } from '../engine/definition/context.ts';
 import type { SpendLine } from '../mesh/members/member-lines.ts';
 
 /** A quarter of what a node allows to be unconfirmed. */

@@ -1,6 +1,6 @@
 /** The public types of `connectMember`. */
 import type { Contract, DataOf, ResultOf } from '../../../core/protocol/index.ts';
-import type { ActionContext } from '../../flow/definition/actions.ts';
+import type { ActionContext } from '../engine/definition/actions.ts';
 import type { KeyStorage } from '../keys/key-storage.ts';
 import type { AnswerContext, JoinedMesh } from '../mesh/members/join-types.ts';
 

@@ -2,7 +2,7 @@
 import type { Json } from '../../../core/kernel/index.ts';
 import { copyJson, PAYLOAD_BYTES_MAX } from '../../../core/kernel/copy.ts';
 import { CancelledError, errorMessage, PayloadTooLargeError } from '../../../core/kernel/errors.ts';
-import type { ActionContext } from '../../flow/definition/actions.ts';
+import type { ActionContext } from '../engine/definition/actions.ts';
 import type { MemberKey } from '../keys/member-key.ts';
 import type { AnswerContext } from '../mesh/members/join-types.ts';
 import type { AskLine, ClientLine, JoinLine, NodeLine, ReportLine } from '../mesh/members/member-lines.ts';

@@ -1,7 +1,7 @@
 /** Gives a flow with `retention` the same expiry of records as a fleet. */
 import type { Contract } from '../../../core/protocol/index.ts';
-import { FLOW_ACTOR } from '../../flow/core/index.ts';
-import type { Flow, FlowOptions } from '../../flow/index.ts';
+import { FLOW_ACTOR } from '../engine/core/index.ts';
+import type { Flow, FlowOptions } from '../engine/index.ts';
 import { keepRecordsExpiring } from './keep-expiring.ts';
 import type { ExpiringPartition } from './partition.ts';
 

@@ -15,12 +15,12 @@ import {
   stateUseKey,
   userFromSession,
   withUser,
-} from '../../flow/core/index.ts';
+} from '../engine/core/index.ts';
 import { findEnvelope } from '../users/ownership.ts';
 import { storedOutline } from '../users/partition-eraser.ts';
 import { scanRecords, stateRecordOwner } from '../users/user-data.ts';
 import type { ExpiringPartition } from './partition.ts';
-import { hasThreads } from '../../flow/core/threads.ts';
+import { hasThreads } from '../engine/core/threads.ts';
 import { statelessThreads, threadViews } from './idle-threads.ts';
 
 const BATCH = 200;

@@ -9,10 +9,10 @@ import {
   statePrefix,
   THREAD_INDEX_TABLE,
   VIEW_TABLE,
-} from '../../flow/core/index.ts';
-import { threadOwner, threadPrefix } from '../../flow/core/threads.ts';
+} from '../engine/core/index.ts';
+import { threadOwner, threadPrefix } from '../engine/core/threads.ts';
 import { scanRecords } from '../users/user-data.ts';
-import { readState } from '../../flow/storage/state-text.ts';
+import { readState } from '../engine/storage/state-text.ts';
 import { getField, isId } from '../../../core/kernel/index.ts';
 import { parseRecordValue } from '../../../core/ports/tables.ts';
 

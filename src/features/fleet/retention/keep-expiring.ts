@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage } from '../../../core/kernel/index.ts';
 import { pruneIntervalMs } from '../../../runtime/embedded/store/pruning/retention.ts';
-import { FLOW_ACTOR, SWEPT_KEY, USER_TABLE } from '../../flow/core/index.ts';
+import { FLOW_ACTOR, SWEPT_KEY, USER_TABLE } from '../engine/core/index.ts';
 import type { FleetDefinition } from '../types.ts';
 import { expireIdleStates } from './idle-states.ts';
 import { expireOutputs } from './outputs.ts';

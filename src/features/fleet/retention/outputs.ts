@@ -2,7 +2,7 @@
  * Deletes the outputs that were published before the retention period. An output has only the time at which it was emitted, and it
  * may have waited for an approval since. So this keeps *marks*: the number of the last output at a few points in time.
  */
-import { FLOW_ACTOR, OUTPUT_MARKS_KEY, OUTPUT_TABLE, type OutputRange, RANGE_TABLE, USER_TABLE } from '../../flow/core/index.ts';
+import { FLOW_ACTOR, OUTPUT_MARKS_KEY, OUTPUT_TABLE, type OutputRange, RANGE_TABLE, USER_TABLE } from '../engine/core/index.ts';
 import type { ExpiringPartition } from './partition.ts';
 
 const MARKS_PER_PERIOD = 10;

@@ -1,5 +1,5 @@
 import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
-import type { ExpiryRequest } from '../../flow/core/index.ts';
+import type { ExpiryRequest } from '../engine/core/index.ts';
 
 /** A partition of a fleet, as its retention sees it. */
 export interface ExpiringPartition {

@@ -1,6 +1,6 @@
 /** Deletes old records of daily spending. Those that name an end user last as long as the history, and totals at least a year. */
 import { parseRecordValue } from '../../../core/ports/tables.ts';
-import { dayPrefix, FLOW_ACTOR, SPENDING_TABLE, USER_SPENDING_TABLE } from '../../flow/core/index.ts';
+import { dayPrefix, FLOW_ACTOR, SPENDING_TABLE, USER_SPENDING_TABLE } from '../engine/core/index.ts';
 import { scanRecords } from '../users/user-data.ts';
 import type { ExpiringPartition } from './partition.ts';
 

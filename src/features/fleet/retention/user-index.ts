@@ -11,7 +11,7 @@ import { asBuffer } from '../../../runtime/embedded/crypto/stream-key.ts';
 import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
 import { hashIndexKey } from '../../../runtime/embedded/store/history/history-index.ts';
 import { type JournalPartContent, partContents } from '../../../runtime/embedded/store/history/journal-parts.ts';
-import { FLOW_ACTOR, hashStateOwner, STATE_TABLE, USER_TABLE } from '../../flow/core/index.ts';
+import { FLOW_ACTOR, hashStateOwner, STATE_TABLE, USER_TABLE } from '../engine/core/index.ts';
 import { idsOfContent, idsOfEntry } from '../users/ownership.ts';
 import { MESSAGE_TABLES } from '../users/tables.ts';
 import { scanRecords, stateRecordOwner } from '../users/user-data.ts';
@@ -20,7 +20,7 @@ import type { ExpiringPartition } from './partition.ts';
 const BATCH = 500;
 const FILTER_BYTES = 2 ** 24;
 /**
- * The keys that can expire; `src/features/flow/core/retention/user-index.ts` lists all. The others say where data has left the
+ * The keys that can expire; `src/features/fleet/engine/core/retention/user-index.ts` lists all. The others say where data has left the
  * fleet or was copied to, and such a copy outlives the message that made it.
  */
 const EXPIRING_KEY = /^(?:user\/\w+\/(?:message|cause|state)|trace\/\w+\/(?:sent|reader)|writer)\/(?<subject>[0-9a-f]{32,40})\b/;

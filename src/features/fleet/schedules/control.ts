@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule } from '../../../core/kernel/index.ts';
 import { type Contract, userKey } from '../../../core/protocol/index.ts';
 import type { AsyncHandlers } from '../../../platform/ask.ts';
-import { acceptPayload } from '../../flow/storage/payloads.ts';
+import { acceptPayload } from '../engine/storage/payloads.ts';
 import { PAGE_MAX, type SchedulePage, type ScheduleQuery, type ScheduleStatus } from './schedule-pages.ts';
 import { type Schedule, SCHEDULE_RULES } from './schedules.ts';
 import type { ScheduleAddress, ScheduleChange } from './stored-schedules.ts';

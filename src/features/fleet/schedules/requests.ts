@@ -1,9 +1,9 @@
 /** Answers the requests for schedules in the fleet's process, where its own definition decides what can be scheduled. */
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import type { AsyncHandlers } from '../../../platform/ask.ts';
-import { notUpgraded, requireUser } from '../../flow/client/user-addresses.ts';
-import { namedUser } from '../../flow/core/index.ts';
-import { acceptPayload } from '../../flow/storage/payloads.ts';
+import { notUpgraded, requireUser } from '../engine/client/user-addresses.ts';
+import { namedUser } from '../engine/core/index.ts';
+import { acceptPayload } from '../engine/storage/payloads.ts';
 import type { AgentCalls } from '../mesh/gather/gather-agents.ts';
 import type { FleetVitals } from '../monitoring/vitals.ts';
 import type { FleetDefinition } from '../types.ts';

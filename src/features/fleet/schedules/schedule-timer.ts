@@ -4,7 +4,7 @@
  * passed.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Flow } from '../../flow/index.ts';
+import type { Flow } from '../engine/index.ts';
 import { CORRECTION_MS } from './recurrence.ts';
 import { ClockReport, type Timetable } from './schedules.ts';
 

@@ -5,10 +5,10 @@
  */
 import { is, type OptionRules } from '../../../core/kernel/index.ts';
 import { aContract, type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
-import { agent } from '../../flow/open.ts';
-import type { Agent } from '../../flow/index.ts';
-import { acceptPayload } from '../../flow/storage/payloads.ts';
-import { deriveWorkId, withWork } from '../../flow/execution/work-ids.ts';
+import { agent } from '../engine/open.ts';
+import type { Agent } from '../engine/index.ts';
+import { acceptPayload } from '../engine/storage/payloads.ts';
+import { deriveWorkId, withWork } from '../engine/execution/work-ids.ts';
 import { Recurrence } from './recurrence.ts';
 
 /** A message that a fleet sends to its own agents at the times of a cron expression. */

@@ -5,11 +5,11 @@
  */
 import { errorMessage, type Json } from '../../../core/kernel/index.ts';
 import { type Contract, defineContract, Type, userHash } from '../../../core/protocol/index.ts';
-import type { Input } from '../../flow/client/input.ts';
-import { newId } from '../../flow/client/real-time.ts';
-import { SCHEDULES_AGENT } from '../../flow/core/index.ts';
-import { deriveWorkId, withWork } from '../../flow/execution/work-ids.ts';
-import { type Agent, agent, NonRetryableError } from '../../flow/open.ts';
+import type { Input } from '../engine/client/input.ts';
+import { newId } from '../engine/client/real-time.ts';
+import { SCHEDULES_AGENT } from '../engine/core/index.ts';
+import { deriveWorkId, withWork } from '../engine/execution/work-ids.ts';
+import { type Agent, agent, NonRetryableError } from '../engine/open.ts';
 import type { AgentCalls } from '../mesh/gather/gather-agents.ts';
 import { type CatchUp, Recurrence } from './recurrence.ts';
 

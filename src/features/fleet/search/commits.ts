@@ -2,7 +2,7 @@
  * Extracts from a journaled commit the changes to messages and dead letters, for the message search index. It understands the
  * journals of every release, and does no I/O.
  */
-import { orderingKeyOfLane } from '../../flow/core/partitions/layout.ts';
+import { orderingKeyOfLane } from '../engine/core/partitions/layout.ts';
 import { DEAD_TABLE, type DeadLetter, HOST_ACTOR } from '../../../core/contracts/host.ts';
 import { type Json, errorMessage, splitScopedKey } from '../../../core/kernel/index.ts';
 import { StoreError } from '../../../core/ports/store.ts';
@@ -10,7 +10,7 @@ import { recordValue } from '../../../core/ports/tables.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
 import { type JournalRow, parseInputs } from '../../../runtime/embedded/store/history/journal-rows.ts';
 import { unpackWritesTo } from '../../../runtime/embedded/store/packing.ts';
-import { type EndedView, FLOW_ACTOR, type FlowMessage, ITEM_TABLE, type ItemRecord, VIEW_TABLE } from '../../flow/core/index.ts';
+import { type EndedView, FLOW_ACTOR, type FlowMessage, ITEM_TABLE, type ItemRecord, VIEW_TABLE } from '../engine/core/index.ts';
 import { toMessageRow } from '../inspect/rows.ts';
 import type { Entry } from './entry.ts';
 

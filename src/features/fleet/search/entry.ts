@@ -5,8 +5,8 @@
 import { type DeadLetter, letterMessageId } from '../../../core/contracts/host.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
 import { hashKey } from '../../../core/structures/index.ts';
-import { type Attributes, FLOW_ACTOR } from '../../flow/core/index.ts';
-import { userFromSession } from '../../flow/core/users.ts';
+import { type Attributes, FLOW_ACTOR } from '../engine/core/index.ts';
+import { userFromSession } from '../engine/core/users.ts';
 import { isListed, type MessageState } from '../inspect/rows.ts';
 
 export interface Entry {

@@ -1,7 +1,7 @@
 /** The filter of a message search: whether an index entry matches it, and which index terms find the candidates. Does no I/O. */
 import { boundedKey, type Json } from '../../../core/kernel/index.ts';
 import { userKey } from '../../../core/protocol/user-key.ts';
-import type { Attributes } from '../../flow/core/index.ts';
+import type { Attributes } from '../engine/core/index.ts';
 import { isFinal, MESSAGE_STATES, type MessageState } from '../inspect/rows.ts';
 import { withoutEncrypted } from '../inspect/values.ts';
 import { type Entry, errorWords, normalizeTerm, splitWords, TERMS, typeNames, searchableValues } from './entry.ts';

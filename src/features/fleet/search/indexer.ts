@@ -7,7 +7,7 @@ import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEAD_TABLE, HOST_ACTOR } from '../../../core/contracts/host.ts';
 import { POSITIONS_PER_MS, type SearchTables } from '../../../runtime/embedded/store/search/search-tables.ts';
-import { COLD_KEY_TABLE, FLOW_ACTOR, ITEM_TABLE, RETAINED_TABLE } from '../../flow/core/index.ts';
+import { COLD_KEY_TABLE, FLOW_ACTOR, ITEM_TABLE, RETAINED_TABLE } from '../engine/core/index.ts';
 import type { PartitionReader } from '../inspect/source.ts';
 import { IndexBatch } from './batch.ts';
 import { type MessageCommit, readCommits } from './commits.ts';

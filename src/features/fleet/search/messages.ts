@@ -12,7 +12,7 @@ import type { DeadLetter } from '../../../core/contracts/host.ts';
 import { isId } from '../../../core/kernel/index.ts';
 import { StoreError } from '../../../core/ports/store.ts';
 import { OPEN_POSITION, POSITIONS_PER_MS } from '../../../runtime/embedded/store/search/search-tables.ts';
-import type { Attributes } from '../../flow/core/index.ts';
+import type { Attributes } from '../engine/core/index.ts';
 import { isFinal, isListed, type MessageRow } from '../inspect/rows.ts';
 import { type FleetSource, readOutline } from '../inspect/source.ts';
 import { type IndexedRow, parseRow } from './batch.ts';

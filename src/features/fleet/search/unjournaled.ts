@@ -6,7 +6,7 @@
 import { decisionsAmong } from '../../../platform/host-decisions.ts';
 import type { SearchTables } from '../../../runtime/embedded/store/search/search-tables.ts';
 import { recordValue } from '../../../core/ports/tables.ts';
-import { FLOW_ACTOR, ITEM_TABLE } from '../../flow/core/index.ts';
+import { FLOW_ACTOR, ITEM_TABLE } from '../engine/core/index.ts';
 import type { PartitionReader } from '../inspect/source.ts';
 import { IndexBatch } from './batch.ts';
 import { itemEntry } from './commits.ts';

@@ -8,8 +8,8 @@
  * - With the `kind` `replica`, it is a standby for other shards.
  */
 import { errorMessage } from '../../../core/kernel/index.ts';
-import type { FlagValue } from '../../flow/definition/flag.ts';
-import { type FlowMessage, readLabel } from '../../flow/core/index.ts';
+import type { FlagValue } from '../engine/definition/flag.ts';
+import { type FlowMessage, readLabel } from '../engine/core/index.ts';
 import { rankBids } from '../../shards/index.ts';
 import type { Entity, EntitySnapshot } from './entity-types.ts';
 import type { Conditions } from './survey.ts';

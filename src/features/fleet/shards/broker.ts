@@ -5,9 +5,9 @@
  */
 import type { Json } from '../../../core/kernel/index.ts';
 import { backoffMs } from '../../../core/structures/retry.ts';
-import { BROKER_AGENT, readLabel } from '../../flow/core/index.ts';
-import { agent, type Agent, type AgentContext, NonRetryableError } from '../../flow/index.ts';
-import type { AddressedContract } from '../../flow/operations/operations.ts';
+import { BROKER_AGENT, readLabel } from '../engine/core/index.ts';
+import { agent, type Agent, type AgentContext, NonRetryableError } from '../engine/index.ts';
+import type { AddressedContract } from '../engine/operations/operations.ts';
 import { defaultRolloutKey, resolveFlagValue } from '../flags/read.ts';
 import type { FleetServices, ShardProbe } from '../types.ts';
 import { collectBids, type BiddingRound, type BidRequest, entityKey } from './bids.ts';

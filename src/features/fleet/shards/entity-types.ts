@@ -1,7 +1,7 @@
 /** The types of `entity()`, which defines state that the agents of a fleet share. */
 import type { Static, TSchema } from 'typebox';
 import type { Contract, StandardSchema } from '../../../core/protocol/index.ts';
-import type { Agent, AgentContext, Duration } from '../../flow/index.ts';
+import type { Agent, AgentContext, Duration } from '../engine/index.ts';
 import type { ShardProbe } from '../types.ts';
 
 export type EntitySchema = TSchema | StandardSchema;

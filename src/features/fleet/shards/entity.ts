@@ -4,9 +4,9 @@
  */
 import { checkArgument, checkOptions, equalJson, is, type Json, parseDuration } from '../../../core/kernel/index.ts';
 import { type Contract, defineContract, type StandardSchema, Type } from '../../../core/protocol/index.ts';
-import { FLOW_ACTOR } from '../../flow/core/index.ts';
-import { agent, NonRetryableError } from '../../flow/index.ts';
-import { decodeValue } from '../../flow/storage/values.ts';
+import { FLOW_ACTOR } from '../engine/core/index.ts';
+import { agent, NonRetryableError } from '../engine/index.ts';
+import { decodeValue } from '../engine/storage/values.ts';
 import { shardProbes } from './probe.ts';
 import type { ShardProbe } from '../types.ts';
 import type { Entity, EntityContext, EntityData, EntitySchema, EntitySnapshot } from './entity-types.ts';

@@ -3,7 +3,7 @@
  * is an ordering key of one built-in agent, whose state says whether it is open.
  */
 import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
-import { agent, type Agent } from '../../flow/index.ts';
+import { agent, type Agent } from '../engine/index.ts';
 
 const Status = Type.Enum(['open', 'resolved']);
 

@@ -5,7 +5,7 @@
  */
 import type { Json, Millis } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
-import type { InstancePool, PoolHost, PoolTurn } from '../../flow/core/index.ts';
+import type { InstancePool, PoolHost, PoolTurn } from '../engine/core/index.ts';
 import type { InstanceRecord, PoolRecord, ScaleOutcome, ScaleRequest } from './instance-types.ts';
 import { type Advice, adviseScaling, neededInstances, type ScalingRules } from './scaling.ts';
 

@@ -1,8 +1,8 @@
 /** How bids and entities read a fleet's load, its agents' states and whether a message is open, without sending a message. */
 import { canonicalJson } from '../../../core/kernel/index.ts';
-import type { FlowClient } from '../../flow/client/client.ts';
-import { stateOwner, statePrefix } from '../../flow/core/index.ts';
-import type { AgentContext, MessagePhase } from '../../flow/index.ts';
+import type { FlowClient } from '../engine/client/client.ts';
+import { stateOwner, statePrefix } from '../engine/core/index.ts';
+import type { AgentContext, MessagePhase } from '../engine/index.ts';
 import type { ShardProbe } from '../types.ts';
 
 /** The probe of the fleet in which an agent runs. */

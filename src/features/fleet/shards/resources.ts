@@ -1,7 +1,7 @@
 /** Holds the resources of one shard's instances on one node, and gives a handler its instance. */
 import { errorMessage, TimeoutError } from '../../../core/kernel/index.ts';
-import type { Agent, AgentRuntime, FlowServices, RunIo } from '../../flow/index.ts';
-import type { AgentPayload, RunOutcome } from '../../flow/core/index.ts';
+import type { Agent, AgentRuntime, FlowServices, RunIo } from '../engine/index.ts';
+import type { AgentPayload, RunOutcome } from '../engine/core/index.ts';
 import type { InstanceOptions, ShardInstance } from './instance-types.ts';
 
 const START_MS_MAX = 600_000; // also without a time limit, because closing waits for a start

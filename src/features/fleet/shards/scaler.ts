@@ -5,7 +5,7 @@
 import { errorMessage, sha256Hex } from '../../../core/kernel/index.ts';
 import { type Contract, defineContract, isHaltScope, Type } from '../../../core/protocol/index.ts';
 import { ActivityError } from '../../../runtime/embedded/index.ts';
-import { agent, type Agent } from '../../flow/index.ts';
+import { agent, type Agent } from '../engine/index.ts';
 import type { FleetServices } from '../types.ts';
 import { INCIDENT_AGENT, incidentAgent } from './incidents.ts';
 import type { InstanceOptions, ScaleRequest } from './instance-types.ts';

@@ -8,8 +8,8 @@
 import { fleet } from '../../../core/contracts/index.ts';
 import { checkArgument, checkOptions, InvalidOptionError, is } from '../../../core/kernel/index.ts';
 import { aContract, schemaFieldNames } from '../../../core/protocol/index.ts';
-import { aFlag } from '../../flow/definition/flag.ts';
-import { agent, type Agent, type AgentRelease, type Handler } from '../../flow/index.ts';
+import { aFlag } from '../engine/definition/flag.ts';
+import { agent, type Agent, type AgentRelease, type Handler } from '../engine/index.ts';
 import { TRUST_MAX, TRUST_MIN } from '../../shards/index.ts';
 import { brokerAgent, shardsByType } from './broker.ts';
 import type { Entities } from './entity-types.ts';

@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import { withAncestors } from '../../../core/protocol/index.ts';
 import { HaltRegister } from '../../../runtime/embedded/index.ts';
-import type { FlowAgent } from '../../flow/core/index.ts';
+import type { FlowAgent } from '../engine/core/index.ts';
 import { mergeStatus } from '../partition/status.ts';
 import type { ShardProbe } from '../types.ts';
 

@@ -3,7 +3,7 @@
  */
 import type { fleet } from '../../../core/contracts/index.ts';
 import type { Contract, DataOf } from '../../../core/protocol/index.ts';
-import type { Agent, AgentOptions, FeatureFlag, Handler } from '../../flow/index.ts';
+import type { Agent, AgentOptions, FeatureFlag, Handler } from '../engine/index.ts';
 import type { ShardSupport } from '../types.ts';
 import type { Entities } from './entity-types.ts';
 import type { InstanceOptions, ShardInstance } from './instance-types.ts';

@@ -5,7 +5,7 @@
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { Activities, ActivityRequest, ActivityOutcome } from '../../../core/ports/index.ts';
 import { errorToOutcome } from '../../../runtime/embedded/activities.ts';
-import type { FlowEngine } from '../../flow/definition/description.ts';
+import type { FlowEngine } from '../engine/definition/description.ts';
 import type { Scheduler } from './scheduler.ts';
 
 export class HandlerActivities implements Activities {

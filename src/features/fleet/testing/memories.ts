@@ -6,7 +6,7 @@ import { type memory, memoryMetadata } from '../../../core/contracts/index.ts';
 import { isStopWord } from '../../../core/structures/stop-words.ts';
 import type { Caller, RecallStore } from '../memory/context-methods.ts';
 import type { Match, Verification } from '../memory/recall-store.ts';
-import { NonRetryableError } from '../../flow/index.ts';
+import { NonRetryableError } from '../engine/index.ts';
 import { isUserScope, userScopeFor } from '../../memory/core/sharing/access.ts';
 import { FactPeriods } from '../../memory/core/entries/fact-periods.ts';
 

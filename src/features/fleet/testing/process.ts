@@ -11,9 +11,9 @@ import type { RecordWrite } from '../../../core/ports/index.ts';
 import { type Contract, makeEnvelope, type Refusal, type EnvelopeFields } from '../../../core/protocol/index.ts';
 import type { Blobs } from '../../../runtime/embedded/index.ts';
 import { type Oscillator, SimBus, SimClock, type SimStore } from '../../../runtime/simulation/index.ts';
-import type { ApprovalSetup } from '../../flow/approvals/approval-setup.ts';
-import type { FlowDescription, FlowEngine } from '../../flow/definition/description.ts';
-import type { FlowPort } from '../../flow/port.ts';
+import type { ApprovalSetup } from '../engine/approvals/approval-setup.ts';
+import type { FlowDescription, FlowEngine } from '../engine/definition/description.ts';
+import type { FlowPort } from '../engine/port.ts';
 import { HandlerActivities } from './activities.ts';
 import type { Scheduler } from './scheduler.ts';
 

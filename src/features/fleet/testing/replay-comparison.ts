@@ -7,12 +7,12 @@
  * because their tests may count the runs.
  */
 import { types } from 'node:util';
-import { capturedValues, isInspectorAvailable } from '../../flow/inference.ts';
-import type { AgentContext } from '../../flow/definition/context.ts';
-import { isSystemAgent } from '../../flow/core/index.ts';
-import type { StartedOperation } from '../../flow/execution/execution-types.ts';
-import { type CheckedRun, type ReplayObserver, type RunObserver, warnOnce } from '../../flow/execution/replay-check.ts';
-import { type SourceLocation, sourceText, withLocator } from '../../flow/source-location.ts';
+import { capturedValues, isInspectorAvailable } from '../engine/inference.ts';
+import type { AgentContext } from '../engine/definition/context.ts';
+import { isSystemAgent } from '../engine/core/index.ts';
+import type { StartedOperation } from '../engine/execution/execution-types.ts';
+import { type CheckedRun, type ReplayObserver, type RunObserver, warnOnce } from '../engine/execution/replay-check.ts';
+import { type SourceLocation, sourceText, withLocator } from '../engine/source-location.ts';
 
 /** Reading variables is slow, so each seed samples the first steps and replays of each step function in the source. */
 const SAMPLES_MAX = { steps: 8, replays: 16 } as const;

@@ -4,11 +4,11 @@
  */
 import { checkArgument, checkOptions, is, errorMessage, NonDeterminismError, SkeinError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { flagValueRule } from '../../flow/definition/flag.ts';
-import { acceptSendOptions, toSendOptions } from '../../flow/client/send-options.ts';
-import { messageMethods } from '../../flow/client/message-methods.ts';
-import type { MessageAccess, OnBehalf, RetryOptions, SendOptions } from '../../flow/index.ts';
-import { userView } from '../../flow/client/user-view.ts';
+import { flagValueRule } from '../engine/definition/flag.ts';
+import { acceptSendOptions, toSendOptions } from '../engine/client/send-options.ts';
+import { messageMethods } from '../engine/client/message-methods.ts';
+import type { MessageAccess, OnBehalf, RetryOptions, SendOptions } from '../engine/index.ts';
+import { userView } from '../engine/client/user-view.ts';
 import { isFleet } from '../brand.ts';
 import type { FleetDefinition } from '../types.ts';
 import type { SimulatedProcess } from './process.ts';

@@ -1,6 +1,6 @@
 /** The options and the handle of a simulated fleet. */
-import type { UserMethodName } from '../../flow/flow.ts';
-import type { FlagValue, Flow } from '../../flow/index.ts';
+import type { UserMethodName } from '../engine/flow.ts';
+import type { FlagValue, Flow } from '../engine/index.ts';
 
 /** Which faults a simulation injects. */
 export interface FaultOptions {

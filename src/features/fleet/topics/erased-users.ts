@@ -3,7 +3,7 @@ import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
-import { namedUser } from '../../flow/core/index.ts';
+import { namedUser } from '../engine/core/index.ts';
 import { ERASURES_FILE, readErasures } from '../users/node-data.ts';
 
 export class ErasedUsers {

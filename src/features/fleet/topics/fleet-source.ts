@@ -1,7 +1,7 @@
 /** Reads the outputs of another fleet. That fleet's subscription cursor follows the position that this fleet stores. */
 import { InvalidOptionError, sha256Hex } from '../../../core/kernel/index.ts';
-import type { FlowStatus } from '../../flow/core/index.ts';
-import type { FlowOutput } from '../../flow/index.ts';
+import type { FlowStatus } from '../engine/core/index.ts';
+import type { FlowOutput } from '../engine/index.ts';
 import { connectInHome } from '../client/connection.ts';
 import type { SourceStart } from '../core/index.ts';
 import type { Position } from './positions.ts';

@@ -3,7 +3,7 @@
  * durable, so it is never ahead of the fleet's data. For the records beyond it, the fleet keeps their `Origin`.
  */
 import { sha256Hex } from '../../../core/kernel/index.ts';
-import type { Origin } from '../../flow/core/index.ts';
+import type { Origin } from '../engine/core/index.ts';
 import type { StartedFleet } from '../backend.ts';
 import type { SourcePosition, SourceStart } from '../core/index.ts';
 import { askPositions } from '../ask.ts';

@@ -4,8 +4,8 @@
  */
 import { getField, sha256Hex } from '../../../core/kernel/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
-import { NonRetryableError } from '../../flow/open.ts';
-import { askFlow } from '../../flow/ask.ts';
+import { NonRetryableError } from '../engine/open.ts';
+import { askFlow } from '../engine/ask.ts';
 import type { StartedFleet } from '../backend.ts';
 import { connectorName } from '../names.ts';
 import type { LoggedOutput } from '../subscriptions.ts';

@@ -5,9 +5,9 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CancelledError, InvalidDataError, errorMessage, getField, sha256Hex } from '../../../core/kernel/index.ts';
-import type { AgentStatus } from '../../flow/core/index.ts';
-import type { SendOptions } from '../../flow/index.ts';
-import { acceptPayload } from '../../flow/storage/payloads.ts';
+import type { AgentStatus } from '../engine/core/index.ts';
+import type { SendOptions } from '../engine/index.ts';
+import { acceptPayload } from '../engine/storage/payloads.ts';
 import { unlessAborted } from '../client/abort.ts';
 import { encryptedFields } from '../cluster/security/fields.ts';
 import { InvalidRecord } from '../compose.ts';
@@ -22,7 +22,7 @@ import { Positions } from './positions.ts';
 import type { SourceSession } from './source-session.ts';
 import type { ConnectionContext } from './connection-context.ts';
 import type { RawRecord, ReportGap, Source, TopicRecord } from './types.ts';
-import { deriveWorkId } from '../../flow/execution/work-ids.ts';
+import { deriveWorkId } from '../engine/execution/work-ids.ts';
 
 /** A larger invalid record is not kept in its dead letter. */
 const KEPT_BYTES_MAX = 1_048_576;

@@ -3,7 +3,7 @@
  * the same user id, so each of them is asked. One that got no call under this id keeps its data, which may be another person's.
  */
 import { errorMessage } from '../../../core/kernel/index.ts';
-import { CALL_AGENT } from '../../flow/core/index.ts';
+import { CALL_AGENT } from '../engine/core/index.ts';
 import type { ErasedCounts, Holders, Subject, UserErasure } from './types.ts';
 
 /** The answer of a fleet that has data under the user's id, but knows of no call under it. */

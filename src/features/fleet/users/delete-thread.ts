@@ -11,7 +11,7 @@ import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts'
 import { partContents } from '../../../runtime/embedded/store/history/journal-parts.ts';
 import { dispatchRequest } from '../../../platform/ask.ts';
 import { parseRecordValue } from '../../../core/ports/tables.ts';
-import { TOOL_AGENT } from '../../flow/core/approvals.ts';
+import { TOOL_AGENT } from '../engine/core/approvals.ts';
 import {
   decodeMessageRecord,
   type ErasureRequest,
@@ -22,9 +22,9 @@ import {
   statePrefix,
   USER_TABLE,
   userPrefix,
-} from '../../flow/core/index.ts';
-import type { ThreadDeletion } from '../../flow/storage/thread-queries.ts';
-import { readState } from '../../flow/storage/state-text.ts';
+} from '../engine/core/index.ts';
+import type { ThreadDeletion } from '../engine/storage/thread-queries.ts';
+import { readState } from '../engine/storage/state-text.ts';
 import { noteId } from './erasure-file.ts';
 import { idsOfRecord } from './ownership.ts';
 import type { ChatNote, Holders, PartitionTask, Subject, ThreadTask, PartitionTasks, ThreadPhases, ChatState } from './types.ts';

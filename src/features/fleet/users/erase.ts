@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Id, type Json, errorMessage, type AnswerTo, type QuestionOf } from '../../../core/kernel/index.ts';
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { dispatchRequest } from '../../../platform/ask.ts';
-import { CALL_AGENT, withUser } from '../../flow/core/index.ts';
+import { CALL_AGENT, withUser } from '../engine/core/index.ts';
 import type { Backlog, BacklogRow, QueuedMessage } from '../backlog/table.ts';
 import { eraseInCalledFleets, NOT_CALLED } from './called-fleets.ts';
 import { learnedIds } from './learned.ts';

@@ -8,9 +8,9 @@ import { checkArgument, checkOptions, is, errorMessage, type AnswerTo, type Ques
 import type { LocalRequest } from '../../../core/ports/index.ts';
 import { isContract } from '../../../core/protocol/index.ts';
 import { looksShortened, SHORTENED_ID, userHash, userKey } from '../../../core/protocol/user-key.ts';
-import { FLOW_ACTOR } from '../../flow/core/index.ts';
-import type { Flow } from '../../flow/index.ts';
-import type { OnBehalf } from '../../flow/client/send-options.ts';
+import { FLOW_ACTOR } from '../engine/core/index.ts';
+import type { Flow } from '../engine/index.ts';
+import type { OnBehalf } from '../engine/client/send-options.ts';
 import type { ForgetUserOptions } from '../../memory/index.ts';
 import type { FleetDefinition } from '../types.ts';
 import type { UserRequest } from './jobs.ts';
@@ -29,7 +29,7 @@ import type {
   NodeTasks,
   FleetTasks,
 } from './types.ts';
-import type { ThreadDeletion } from '../../flow/storage/thread-queries.ts';
+import type { ThreadDeletion } from '../engine/storage/thread-queries.ts';
 import { type Asker, dispatchRequest } from '../../../platform/ask.ts';
 
 /** The methods as a server offers them. `person` names the person who asked, for the ledger. */

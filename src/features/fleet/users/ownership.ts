@@ -15,7 +15,7 @@ import type { RecordWrite } from '../../../core/ports/index.ts';
 import { parseRecordValue } from '../../../core/ports/tables.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
 import type { JournalPartContent } from '../../../runtime/embedded/store/history/journal-parts.ts';
-import { ChargeIntent, FLOW_ACTOR, decodeMessageRecord } from '../../flow/core/index.ts';
+import { ChargeIntent, FLOW_ACTOR, decodeMessageRecord } from '../engine/core/index.ts';
 import { findMessageTable } from './tables.ts';
 
 /** Up to this many ids, searching for each is faster than extracting all ids from a text. */

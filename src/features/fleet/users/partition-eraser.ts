@@ -34,10 +34,10 @@ import {
   USER_TABLE,
   userPrefix,
   writersPrefix,
-} from '../../flow/core/index.ts';
+} from '../engine/core/index.ts';
 import type { StoredOutline } from '../inspect/source.ts';
-import type { Ending } from '../../flow/core/handlers/steps.ts';
-import { ERASURE_PREFIX, parseErasureKey, signalFieldKey, tracePrefix } from '../../flow/core/retention/user-index.ts';
+import type { Ending } from '../engine/core/handlers/steps.ts';
+import { ERASURE_PREFIX, parseErasureKey, signalFieldKey, tracePrefix } from '../engine/core/retention/user-index.ts';
 import { learnEntries } from './learned.ts';
 import { idsOfContent, idsOfRecord } from './ownership.ts';
 import { exportPartition } from './partition-export.ts';

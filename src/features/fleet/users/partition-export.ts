@@ -18,9 +18,9 @@ import {
   SharedValuesByItem,
   STATE_TABLE,
   STEP_TABLE,
-} from '../../flow/core/index.ts';
-import { loadPayload } from '../../flow/storage/payloads.ts';
-import { readState } from '../../flow/storage/state-text.ts';
+} from '../engine/core/index.ts';
+import { loadPayload } from '../engine/storage/payloads.ts';
+import { readState } from '../engine/storage/state-text.ts';
 import { findEnvelope } from './ownership.ts';
 import { findSignal } from './signals.ts';
 import { findMessageTable, MESSAGE_TABLES } from './tables.ts';

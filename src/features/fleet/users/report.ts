@@ -2,9 +2,9 @@
 import { DEAD_TABLE } from '../../../core/contracts/host.ts';
 import { canonicalJson, getField, isPlainObject, type Json } from '../../../core/kernel/index.ts';
 import { recordValue, type TableValue } from '../../../core/ports/tables.ts';
-import { CALLBACK_STEP } from '../../flow/client/callbacks.ts';
-import * as flow from '../../flow/core/index.ts';
-import { readableValue } from '../../flow/storage/values.ts';
+import { CALLBACK_STEP } from '../engine/client/callbacks.ts';
+import * as flow from '../engine/core/index.ts';
+import { readableValue } from '../engine/storage/values.ts';
 import type { MessageOutcome, UserReport } from './report-types.ts';
 import type { ExportedRecord, UserExport, ExportedSignal } from './types.ts';
 

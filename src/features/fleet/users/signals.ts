@@ -8,10 +8,10 @@ import { canonicalJson, getField, isPlainObject, type Json } from '../../../core
 import { referencedBlob } from '../../../core/protocol/stored-payload.ts';
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import type { JournalPartContent } from '../../../runtime/embedded/store/history/journal-parts.ts';
-import { FLOW_ACTOR } from '../../flow/core/index.ts';
-import { sentSignalName } from '../../flow/core/retention/user-index.ts';
-import { matchesSignal } from '../../flow/core/handlers/waits.ts';
-import { readableValue } from '../../flow/storage/values.ts';
+import { FLOW_ACTOR } from '../engine/core/index.ts';
+import { sentSignalName } from '../engine/core/retention/user-index.ts';
+import { matchesSignal } from '../engine/core/handlers/waits.ts';
+import { readableValue } from '../engine/storage/values.ts';
 import { findEnvelope } from './ownership.ts';
 import type { Subject, Traces } from './types.ts';
 

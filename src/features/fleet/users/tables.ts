@@ -2,8 +2,8 @@
 import { HOST_ACTOR } from '../../../core/contracts/host.ts';
 import { HOST_TABLES } from '../../../core/host/tables.ts';
 import type { MessageTable, RecordWrite, TableName } from '../../../core/ports/index.ts';
-import { FLOW_ACTOR } from '../../flow/core/index.ts';
-import { FLOW_TABLES } from '../../flow/core/tables.ts';
+import { FLOW_ACTOR } from '../engine/core/index.ts';
+import { FLOW_TABLES } from '../engine/core/tables.ts';
 
 const DECLARED = [
   ...Object.entries(FLOW_TABLES).map(([table, declaration]) => ({ ...declaration, name: [FLOW_ACTOR, table] as const })),

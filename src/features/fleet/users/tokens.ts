@@ -9,7 +9,7 @@ import { checkArgument, InvalidOptionError, is, SkeinError } from '../../../core
 import type { Contract } from '../../../core/protocol/index.ts';
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { syncPathSync, writeAtomicSync } from '../../../runtime/embedded/atomic-file.ts';
-import { someLabels } from '../../flow/definition/member-rules.ts';
+import { someLabels } from '../engine/definition/member-rules.ts';
 import { newTokenId } from '../keys/token-ids.ts';
 import type { FleetDefinition } from '../types.ts';
 import { acceptMemberTokenOptions, acceptTokenOptions } from './token-options.ts';

@@ -7,8 +7,8 @@ import { referencedBlob } from '../../../core/protocol/stored-payload.ts';
 import { asBuffer } from '../../../runtime/embedded/crypto/stream-key.ts';
 import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
 import { type JournalPartContent, partContents } from '../../../runtime/embedded/store/history/journal-parts.ts';
-import { CALL_AGENT, decodeMessageRecord, FLOW_ACTOR, ITEM_TABLE, PAYLOAD_TABLE, USER_TABLE } from '../../flow/core/index.ts';
-import type { Completed } from '../../flow/core/handlers/run-payload.ts';
+import { CALL_AGENT, decodeMessageRecord, FLOW_ACTOR, ITEM_TABLE, PAYLOAD_TABLE, USER_TABLE } from '../engine/core/index.ts';
+import type { Completed } from '../engine/core/handlers/run-payload.ts';
 import {
   CALL_KEY_PREFIX,
   callingUser,
@@ -18,8 +18,8 @@ import {
   type TraceKind,
   tracePrefix,
   userPrefix,
-} from '../../flow/core/retention/user-index.ts';
-import { loadPayload } from '../../flow/storage/payloads.ts';
+} from '../engine/core/retention/user-index.ts';
+import { loadPayload } from '../engine/storage/payloads.ts';
 import { findEnvelope, idsOfContent, mentionTest } from './ownership.ts';
 import { findSignal, NO_TRACES, type SignalCopy, SignalOwners } from './signals.ts';
 import type { Subject, Traces } from './types.ts';

@@ -2,15 +2,15 @@
  * The types for erasing and exporting an end user's data: the public results, and the internal tasks that are sent to a fleet's
  * partitions and nodes.
  */
-import type { ExpiryRequest } from '../../flow/core/index.ts';
+import type { ExpiryRequest } from '../engine/core/index.ts';
 import type { memory } from '../../../core/contracts/index.ts';
 import type { Json, AnswerTo, QuestionOf } from '../../../core/kernel/index.ts';
 import type { Asker } from '../../../platform/ask.ts';
-import type { LinkKind, TraceKind } from '../../flow/core/retention/user-index.ts';
+import type { LinkKind, TraceKind } from '../engine/core/retention/user-index.ts';
 import type { Amendment, ForgetUserOptions, Amended } from '../../memory/index.ts';
 import type { Backlog } from '../backlog/table.ts';
 import type { UserReport } from './report-types.ts';
-import type { ThreadDeletion } from '../../flow/storage/thread-queries.ts';
+import type { ThreadDeletion } from '../engine/storage/thread-queries.ts';
 
 /** The result of `forgetUser`. Everything that the fleet held about the user is erased if `unreached` is empty. */
 export interface UserErasure {

@@ -20,7 +20,7 @@ import {
   userPrefix,
   withUser,
   writersPrefix,
-} from '../../flow/core/index.ts';
+} from '../engine/core/index.ts';
 import { asBuffer } from '../../../runtime/embedded/crypto/stream-key.ts';
 import { type JournalPartContent, partContents } from '../../../runtime/embedded/store/history/journal-parts.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
@@ -29,7 +29,7 @@ import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts'
 import type { JournalRow } from '../../../runtime/embedded/store/history/journal-rows.ts';
 import { unpackWrites } from '../../../runtime/embedded/store/packing.ts';
 import { recordPages } from '../../../runtime/embedded/pages.ts';
-import type { LinkKind } from '../../flow/core/retention/user-index.ts';
+import type { LinkKind } from '../engine/core/retention/user-index.ts';
 import { findEnvelope, FEW_IDS, idsOfContent, idsOfEntry, mentionTest } from './ownership.ts';
 import { findSignal, NO_TRACES, SignalOwners } from './signals.ts';
 import { USER_KEYED_TABLES } from './tables.ts';

@@ -6,7 +6,7 @@ import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import type { ToolSet } from 'ai';
 import { isPlainObject, type Json } from '../../../core/kernel/index.ts';
-import { parseToolValue } from '../../flow/streams/model-messages.ts';
+import { parseToolValue } from '../../fleet/engine/streams/model-messages.ts';
 import { notRun, type StoredDecisions } from '../stored-decisions.ts';
 import { toJson } from '../tool-step.ts';
 import type { Params, Response } from './responses.ts';

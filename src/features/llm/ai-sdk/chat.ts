@@ -1,7 +1,7 @@
 /** A chat agent that runs the AI SDK's tool loop. */
 import type { LanguageModel, ModelMessage, ToolLoopAgentSettings, ToolSet } from 'ai';
 import { checkArgument, InvalidOptionError } from '../../../core/kernel/index.ts';
-import { asFinal } from '../../flow/failures.ts';
+import { asFinal } from '../../fleet/engine/failures.ts';
 import type { ChatOptions } from '../chat/answer-turn.ts';
 import type { ClientTools } from '../chat/client-tools.ts';
 import type { Extractor } from '../chat/memory.ts';

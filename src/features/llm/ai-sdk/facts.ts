@@ -2,7 +2,7 @@
 import type { LanguageModel, ModelMessage } from 'ai';
 import type { memory } from '../../../core/contracts/index.ts';
 import { checkArgument, is } from '../../../core/kernel/index.ts';
-import type { AgentContext } from '../../flow/definition/context.ts';
+import type { AgentContext } from '../../fleet/engine/definition/context.ts';
 import type { DurableContext, DurableOptions } from '../durable-calls.ts';
 import { durable } from './durable.ts';
 import { extractFacts, type KnownFact, toTranscript } from '../../../shared/llm/extract-facts.ts';

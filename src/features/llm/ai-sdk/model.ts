@@ -5,8 +5,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { LanguageModel, wrapProvider } from 'ai';
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
-import { asFinal } from '../../flow/failures.ts';
-import { toModelUsage } from '../../flow/spending/ai-sdk-calls.ts';
+import { asFinal } from '../../fleet/engine/failures.ts';
+import { toModelUsage } from '../../fleet/engine/spending/ai-sdk-calls.ts';
 import type { DurableCalls } from '../durable-calls.ts';
 import { expectDurableCall } from '../tool-usage.ts';
 import type { ChangedTools } from './changed-tools.ts';

@@ -3,8 +3,8 @@
  * does not run the tool, so the model would silently get the instructions or tools from before it.
  */
 import { sha256Hex } from '../../../core/kernel/index.ts';
-import type { AgentContext } from '../../flow/definition/context.ts';
-import { hasMarker } from '../../flow/execution/run-hooks.ts';
+import type { AgentContext } from '../../fleet/engine/definition/context.ts';
+import { hasMarker } from '../../fleet/engine/execution/run-hooks.ts';
 import type { DurableContext } from '../durable-calls.ts';
 
 export interface StepQuery {

@@ -4,7 +4,7 @@
  */
 import type { wrapLanguageModel } from 'ai';
 import { errorMessage } from '../../../core/kernel/index.ts';
-import { toModelUsage } from '../../flow/spending/ai-sdk-calls.ts';
+import { toModelUsage } from '../../fleet/engine/spending/ai-sdk-calls.ts';
 import type { ModelAttempt } from '../durable-calls.ts';
 import { brokenResponse, isModelRetryable } from '../retries.ts';
 import { sdk } from '../../../shared/llm/ai-sdk.ts';

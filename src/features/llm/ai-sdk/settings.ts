@@ -14,8 +14,8 @@ import type {
   ToolSet,
 } from 'ai';
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
-import type { StepOptions } from '../../flow/definition/context.ts';
-import { asFinal } from '../../flow/failures.ts';
+import type { StepOptions } from '../../fleet/engine/definition/context.ts';
+import { asFinal } from '../../fleet/engine/failures.ts';
 import type { DurableOptions } from '../durable-calls.ts';
 
 /** The settings of `generateText`, `streamText` or a `ToolLoopAgent`. */

@@ -1,7 +1,7 @@
 /** Connects an extraction to the memory of a handler, for `learnFacts` and for chats. */
 import type { memory } from '../../../core/contracts/index.ts';
-import type { AgentContext, Step } from '../../flow/definition/context.ts';
-import { userMemoryHooks } from '../../flow/operations/user-memory-hooks.ts';
+import type { AgentContext, Step } from '../../fleet/engine/definition/context.ts';
+import { userMemoryHooks } from '../../fleet/engine/operations/user-memory-hooks.ts';
 import type { ExtractedFacts, KnownFact } from '../../../shared/llm/extract-facts.ts';
 
 /** Describes a memory that was recalled for a user. A common one gets no id, so the model cannot name it. */

@@ -4,9 +4,9 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { errorMessage } from '../../../core/kernel/index.ts';
-import { beforeReturn } from '../../flow/execution/run-hooks.ts';
-import { NonRetryableError } from '../../flow/open.ts';
-import { runningStep } from '../../flow/operations/step-runner.ts';
+import { beforeReturn } from '../../fleet/engine/execution/run-hooks.ts';
+import { NonRetryableError } from '../../fleet/engine/open.ts';
+import { runningStep } from '../../fleet/engine/operations/step-runner.ts';
 import type { DurableContext } from '../durable-calls.ts';
 
 /** A message that had passed a streamed call before this marker existed continues as it began. */

@@ -1,9 +1,9 @@
 /** The handler of a chat agent: it appends the user's message to the history, lets the SDK answer, and stores the new history. */
 import { InvalidDataError, type OptionRule } from '../../../core/kernel/index.ts';
-import type { AgentContext } from '../../flow/definition/context.ts';
-import { privateKey } from '../../flow/core/threads.ts';
-import { anonymousUser } from '../../flow/core/users.ts';
-import { asFinal } from '../../flow/failures.ts';
+import type { AgentContext } from '../../fleet/engine/definition/context.ts';
+import { privateKey } from '../../fleet/engine/core/threads.ts';
+import { anonymousUser } from '../../fleet/engine/core/users.ts';
+import { asFinal } from '../../fleet/engine/failures.ts';
 import type { DurableOptions } from '../durable-calls.ts';
 import { findRefusal } from '../refusal.ts';
 import { toPieces } from './attachments.ts';

@@ -1,7 +1,7 @@
 /** An application's access to the stored chats of its users: listing, reading, deleting and importing them. */
 import { checkArgument, checkOptions, InvalidDataError, is, isId, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
-import { threadOwner } from '../../flow/core/threads.ts';
+import { threadOwner } from '../../fleet/engine/core/threads.ts';
 import { aChatAgent, aFleet, type ChatFleet, Conversation, type ServedChat, toServedChat } from './conversation.ts';
 import type { StoredMessage } from './earlier-turns.ts';
 import { joinTexts } from './model-view.ts';

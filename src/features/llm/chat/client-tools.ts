@@ -3,9 +3,9 @@
  * the page posts it.
  */
 import { sha256Hex } from '../../../core/kernel/index.ts';
-import type { AgentContext } from '../../flow/definition/context.ts';
-import { NonRetryableError } from '../../flow/open.ts';
-import { operationsAhead } from '../../flow/execution/run-log.ts';
+import type { AgentContext } from '../../fleet/engine/definition/context.ts';
+import { NonRetryableError } from '../../fleet/engine/open.ts';
+import { operationsAhead } from '../../fleet/engine/execution/run-log.ts';
 import type { ToolCall } from '../tool-step.ts';
 import { CLIENT_WAIT, type UiChunk } from './ui-chunks.ts';
 

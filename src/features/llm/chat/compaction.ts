@@ -5,8 +5,8 @@
  * Some providers do not say why a request is invalid. A *trial* is one shorter prompt, sent to find out whether length was why.
  */
 import { InvalidOptionError, PAYLOAD_BYTES_MAX } from '../../../core/kernel/index.ts';
-import type { AgentContext } from '../../flow/definition/context.ts';
-import { asFinal } from '../../flow/failures.ts';
+import type { AgentContext } from '../../fleet/engine/definition/context.ts';
+import { asFinal } from '../../fleet/engine/failures.ts';
 import { failedCall, restoreFailure } from '../call-failures.ts';
 import { compactTurns, type HistoryFormat, type SizeLimit } from './compaction-rule.ts';
 import type { RejectedTrials } from './rejected-trials.ts';

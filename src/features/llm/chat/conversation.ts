@@ -8,12 +8,12 @@
 import { randomUUID } from 'node:crypto';
 import { is, type Json, type OptionRule, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { CHAT_USER_PERSON } from '../../flow/core/approvals.ts';
+import { CHAT_USER_PERSON } from '../../fleet/engine/core/approvals.ts';
 import { userKey } from '../../../core/protocol/user-key.ts';
-import type { StreamEntry } from '../../flow/core/index.ts';
-import { privateKey } from '../../flow/core/threads.ts';
-import type { ReadThreads, Thread, ThreadDeletion, ThreadMessage } from '../../flow/storage/thread-queries.ts';
-import type { Flow } from '../../flow/open.ts';
+import type { StreamEntry } from '../../fleet/engine/core/index.ts';
+import { privateKey } from '../../fleet/engine/core/threads.ts';
+import type { ReadThreads, Thread, ThreadDeletion, ThreadMessage } from '../../fleet/engine/storage/thread-queries.ts';
+import type { Flow } from '../../fleet/engine/open.ts';
 import { isToolApprovalRequest } from '../durable-calls.ts';
 import { omittedFile } from './attachments.ts';
 import type { ClientResult } from './client-tools.ts';

@@ -1,7 +1,7 @@
 /** Changes to a chat's earlier turns, in its handler: importing them, copying them from a shared chat, and removing them. */
-import type { AgentContext } from '../../flow/definition/context.ts';
-import { hasMarker } from '../../flow/execution/run-hooks.ts';
-import { runThreads, type Thread } from '../../flow/storage/thread-queries.ts';
+import type { AgentContext } from '../../fleet/engine/definition/context.ts';
+import { hasMarker } from '../../fleet/engine/execution/run-hooks.ts';
+import { runThreads, type Thread } from '../../fleet/engine/storage/thread-queries.ts';
 import type { ChatMessage } from './message.ts';
 import { fromItems, type ItemFactory, joinTexts, ownTurns, toItems, type Turn, userTag } from './model-view.ts';
 import { decodeTurn, type PageTurn, questionId, toPageTurn, writeEarlier } from './turn-stream.ts';

@@ -1,8 +1,8 @@
 /** The option `onMessage` of a chat agent: hands the messages of a turn to the application, as its page shows them. */
 import { errorMessage } from '../../../core/kernel/index.ts';
-import type { AgentContext } from '../../flow/definition/context.ts';
-import { hasMarker } from '../../flow/execution/run-hooks.ts';
-import { runThreads } from '../../flow/storage/thread-queries.ts';
+import type { AgentContext } from '../../fleet/engine/definition/context.ts';
+import { hasMarker } from '../../fleet/engine/execution/run-hooks.ts';
+import { runThreads } from '../../fleet/engine/storage/thread-queries.ts';
 import type { StoredMessage } from './earlier-turns.ts';
 import { decodeTurn, questionId, toPageTurn, type UiMessage } from './turn-stream.ts';
 import type { EndState } from './ui-chunks.ts';

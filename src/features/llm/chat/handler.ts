@@ -9,7 +9,7 @@
  *   POST /<chat>/approvals    approve or reject a tool call
  */
 import { checkArgument, checkOptions, is, errorMessage } from '../../../core/kernel/index.ts';
-import { COMMENT_CHARS_MAX } from '../../flow/approvals/approval-store.ts';
+import { COMMENT_CHARS_MAX } from '../../fleet/engine/approvals/approval-store.ts';
 import { readFiles } from './attachments.ts';
 import { clientSignal } from './client-tools.ts';
 import {

@@ -2,9 +2,9 @@
 import type { memory } from '../../../core/contracts/index.ts';
 import { errorMessage, is, type OptionRule, sha256Hex } from '../../../core/kernel/index.ts';
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
-import type { AgentContext } from '../../flow/definition/context.ts';
-import { formatDay, memoryLine, messageRole, modelParts } from '../../flow/streams/model-messages.ts';
-import { userMemoryHooks } from '../../flow/operations/user-memory-hooks.ts';
+import type { AgentContext } from '../../fleet/engine/definition/context.ts';
+import { formatDay, memoryLine, messageRole, modelParts } from '../../fleet/engine/streams/model-messages.ts';
+import { userMemoryHooks } from '../../fleet/engine/operations/user-memory-hooks.ts';
 import { extractFacts, type ExtractFactsOptions } from '../../../shared/llm/extract-facts.ts';
 import { knownToUser, storeFacts } from '../ai-sdk/store-facts.ts';
 import { DURABLE_RULES, type DurableOptions } from '../durable-calls.ts';

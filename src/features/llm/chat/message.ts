@@ -1,7 +1,7 @@
 /** The message that starts a turn of a chat, and its contract. */
 import { Type } from 'typebox';
 import { type Contract, defineContract } from '../../../core/protocol/index.ts';
-import type { Threaded } from '../../flow/core/threads.ts';
+import type { Threaded } from '../../fleet/engine/core/threads.ts';
 import type { ChatFile } from './attachments.ts';
 
 /** One message to a chat agent. */

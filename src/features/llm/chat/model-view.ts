@@ -1,6 +1,6 @@
 /** The model's view of a chat, which is the agent's state, and its conversion to and from the messages of a page. */
 import { sha256Hex } from '../../../core/kernel/index.ts';
-import type { Thread, ThreadEntry } from '../../flow/storage/thread-queries.ts';
+import type { Thread, ThreadEntry } from '../../fleet/engine/storage/thread-queries.ts';
 import { type ChatFile, omittedFile } from './attachments.ts';
 import type { HistoryFormat } from './compaction-rule.ts';
 import type { LearnedHashes } from './memory.ts';

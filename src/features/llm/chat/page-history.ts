@@ -1,5 +1,5 @@
 /** Puts a chat's stored turns in the order in which its page shows them. */
-import type { ThreadMessage } from '../../flow/storage/thread-queries.ts';
+import type { ThreadMessage } from '../../fleet/engine/storage/thread-queries.ts';
 import { fromItems, type Turn } from './model-view.ts';
 import { type PageTurn, questionId, toPageTurn, type TurnContent } from './turn-stream.ts';
 

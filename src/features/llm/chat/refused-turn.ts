@@ -1,5 +1,5 @@
 /** What remains of a turn that a guardrail has ended: a notice for the page, and a note for the model's history. */
-import type { AgentContext } from '../../flow/definition/context.ts';
+import type { AgentContext } from '../../fleet/engine/definition/context.ts';
 import type { GuardrailRefusal } from '../refusal.ts';
 import { REFUSAL_PART, type UiChunk } from './ui-chunks.ts';
 

@@ -3,9 +3,9 @@
  * turn commits no state. So the size is an attribute of its message, or stays in memory if that has no user, because only
  * the messages of a user can be found by their chat.
  */
-import type { AgentContext } from '../../flow/definition/context.ts';
-import { anonymousUser } from '../../flow/core/users.ts';
-import { runThreads } from '../../flow/storage/thread-queries.ts';
+import type { AgentContext } from '../../fleet/engine/definition/context.ts';
+import { anonymousUser } from '../../fleet/engine/core/users.ts';
+import { runThreads } from '../../fleet/engine/storage/thread-queries.ts';
 
 const CHATS_MAX = 10_000;
 

@@ -1,7 +1,7 @@
 /** Warns when plain sends put a second user into a chat that is not meant for a group. */
-import { anonymousUser } from '../../flow/core/users.ts';
-import type { AgentContext } from '../../flow/definition/context.ts';
-import { warnOnce } from '../../flow/execution/replay-check.ts';
+import { anonymousUser } from '../../fleet/engine/core/users.ts';
+import type { AgentContext } from '../../fleet/engine/definition/context.ts';
+import { warnOnce } from '../../fleet/engine/execution/replay-check.ts';
 import { type Turn, userTag } from './model-view.ts';
 
 const REMEMBERED_MAX = 10_000;

@@ -2,8 +2,8 @@
  * A turn's stream as the stored form of its messages. It has the user's files, their text as a chunk of type `user`, and then the
  * answer. It may also carry earlier turns that have no stream in this chat, such as imported ones.
  */
-import type { AgentContext } from '../../flow/definition/context.ts';
-import type { StreamEntry } from '../../flow/core/index.ts';
+import type { AgentContext } from '../../fleet/engine/definition/context.ts';
+import type { StreamEntry } from '../../fleet/engine/core/index.ts';
 import { fromPieces } from './attachments.ts';
 import type { ChatMessage } from './message.ts';
 import { withoutUnjudged } from './refused-turn.ts';

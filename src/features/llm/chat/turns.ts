@@ -4,8 +4,8 @@
  */
 import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import type { AgentContext } from '../../flow/definition/context.ts';
-import { type Agent, agent, type AgentOptions } from '../../flow/open.ts';
+import type { AgentContext } from '../../fleet/engine/definition/context.ts';
+import { type Agent, agent, type AgentOptions } from '../../fleet/engine/open.ts';
 import type { DurableOptions } from '../durable-calls.ts';
 import { answerTurn, type ChatOptions, type ChatSdk } from './answer-turn.ts';
 import { hasListPrice } from '../../../shared/llm/model-prices.ts';

@@ -1,7 +1,7 @@
 /** Lets a replay pass the stored calls of tools that have changed or are gone. The SDK would end the run at an unknown tool. */
 import type { FunctionTool, ModelRequest, Tool, ToolGuardrailFunctionOutput } from '@openai/agents';
 import { isPlainObject } from '../../../core/kernel/index.ts';
-import { operationsAhead } from '../../flow/execution/run-log.ts';
+import { operationsAhead } from '../../fleet/engine/execution/run-log.ts';
 import { notRun } from '../stored-decisions.ts';
 import type { RunScope } from './scope.ts';
 import { sdk } from './sdk.ts';

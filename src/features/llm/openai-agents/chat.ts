@@ -1,7 +1,7 @@
 /** A chat agent that runs an agent of the OpenAI Agents SDK. */
 import type { AgentInputItem, JsonSchemaDefinition, Model } from '@openai/agents';
 import { checkArgument, is } from '../../../core/kernel/index.ts';
-import type { AgentContext } from '../../flow/definition/context.ts';
+import type { AgentContext } from '../../fleet/engine/definition/context.ts';
 import type { ChatOptions } from '../chat/answer-turn.ts';
 import type { ClientTools } from '../chat/client-tools.ts';
 import type { Extractor } from '../chat/memory.ts';

@@ -1,8 +1,8 @@
 /** The entry point for one durable run of an agent of the OpenAI Agents SDK, and its options. */
 import type { AgentInputItem, NonStreamRunOptions, RunConfig, RunResult, StreamedRunResult } from '@openai/agents';
 import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule } from '../../../core/kernel/index.ts';
-import { asFinal } from '../../flow/failures.ts';
-import { runningStep } from '../../flow/operations/step-runner.ts';
+import { asFinal } from '../../fleet/engine/failures.ts';
+import { runningStep } from '../../fleet/engine/operations/step-runner.ts';
 import { TURN_HOOKS, turnMessages, withHooksOf } from '../chat/turn-hooks.ts';
 import { DURABLE_RULES, type DurableContext, type DurableOptions } from '../durable-calls.ts';
 import { guardrailMayBlock, withoutText, writeHeldText } from './held-text.ts';

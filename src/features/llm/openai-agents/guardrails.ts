@@ -6,7 +6,7 @@ import type {
   RunContext,
   ToolGuardrailFunctionOutput,
 } from '@openai/agents';
-import { hasRefusedOperation } from '../../flow/operations/step-runner.ts';
+import { hasRefusedOperation } from '../../fleet/engine/operations/step-runner.ts';
 import { currentStep } from '../durable-calls.ts';
 import type { GuardrailRefusal } from '../refusal.ts';
 import type { HookChanges } from './hooks.ts';

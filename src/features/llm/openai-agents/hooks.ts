@@ -5,7 +5,7 @@
 import type { EventEmitter } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
 import type { Handoff, RunContext } from '@openai/agents';
-import { hasRefusedOperation } from '../../flow/operations/step-runner.ts';
+import { hasRefusedOperation } from '../../fleet/engine/operations/step-runner.ts';
 import { claimContext, type ContextChanges, ContextTracker, isReference } from '../context-changes.ts';
 import { currentStep } from '../durable-calls.ts';
 import type { AnyAgent, RunScope } from './scope.ts';

@@ -5,17 +5,17 @@
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import type { Model, ModelRequest, ModelResponse, StreamEvent } from '@openai/agents';
 import { NonDeterminismError } from '../../../core/kernel/index.ts';
-import type { Step } from '../../flow/definition/context.ts';
-import { asFinal } from '../../flow/failures.ts';
-import { runningStep } from '../../flow/operations/step-runner.ts';
-import type { ModelUsage } from '../../flow/definition/usage.ts';
+import type { Step } from '../../fleet/engine/definition/context.ts';
+import { asFinal } from '../../fleet/engine/failures.ts';
+import { runningStep } from '../../fleet/engine/operations/step-runner.ts';
+import type { ModelUsage } from '../../fleet/engine/definition/usage.ts';
 import type { ModelAttempt } from '../durable-calls.ts';
 import { brokenResponse } from '../retries.ts';
 import { withoutStandIns } from './changed-tools.ts';
 import { plainRun } from './nested-runs.ts';
 import type { RunScope } from './scope.ts';
 import { sdk } from './sdk.ts';
-import { agentsUsage } from '../../flow/spending/openai-agents-calls.ts';
+import { agentsUsage } from '../../fleet/engine/spending/openai-agents-calls.ts';
 import { modelSource } from '../../../shared/llm/model-source.ts';
 
 type Response = Omit<ModelResponse, 'usage'> & { readonly usage: object };

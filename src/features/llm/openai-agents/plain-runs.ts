@@ -4,7 +4,7 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Model, ModelRequest } from '@openai/agents';
-import { runningStep } from '../../flow/operations/step-runner.ts';
+import { runningStep } from '../../fleet/engine/operations/step-runner.ts';
 import { DurableCalls, type DurableContext, warnOnce } from '../durable-calls.ts';
 import { reachableAgents, wrapConfigured, type WrapModel, wrapRunner } from './agents.ts';
 import { errorClasses } from './error-classes.ts';

@@ -4,10 +4,10 @@
  */
 import type { RunContext, Runner, RunState } from '@openai/agents';
 import { InvalidOptionError, SkeinError } from '../../../core/kernel/index.ts';
-import { asFinal, isFinal } from '../../flow/failures.ts';
-import { Withdrawal } from '../../flow/streams/publisher.ts';
-import { operationsAhead } from '../../flow/execution/run-log.ts';
-import { runningStep } from '../../flow/operations/step-runner.ts';
+import { asFinal, isFinal } from '../../fleet/engine/failures.ts';
+import { Withdrawal } from '../../fleet/engine/streams/publisher.ts';
+import { operationsAhead } from '../../fleet/engine/execution/run-log.ts';
+import { runningStep } from '../../fleet/engine/operations/step-runner.ts';
 import { DurableCalls, type DurableContext, type DurableOptions } from '../durable-calls.ts';
 import { asRefusal } from '../refusal.ts';
 import { agentWrapper, unwrapState, type WrapModel, wrapRunner } from './agents.ts';

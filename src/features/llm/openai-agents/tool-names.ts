@@ -1,7 +1,7 @@
 /** Refuses a name in `toolSteps` that no tool has, because its options would silently not apply. */
 import type { RunContext } from '@openai/agents';
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
-import { asFinal } from '../../flow/failures.ts';
+import { asFinal } from '../../fleet/engine/failures.ts';
 import { warnOnce } from '../durable-calls.ts';
 import { retryOutage } from '../run-setup.ts';
 import { reachableAgents } from './agents.ts';

@@ -10,10 +10,10 @@ import type {
   Tool,
 } from '@openai/agents';
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
-import { asFinal } from '../../flow/failures.ts';
-import { hasMarker } from '../../flow/execution/run-hooks.ts';
-import { type Decision, operationsAhead } from '../../flow/execution/run-log.ts';
-import { hasRefusedOperation, runningStep } from '../../flow/operations/step-runner.ts';
+import { asFinal } from '../../fleet/engine/failures.ts';
+import { hasMarker } from '../../fleet/engine/execution/run-hooks.ts';
+import { type Decision, operationsAhead } from '../../fleet/engine/execution/run-log.ts';
+import { hasRefusedOperation, runningStep } from '../../fleet/engine/operations/step-runner.ts';
 import type { DurableCalls, ToolCall } from '../durable-calls.ts';
 import type { GuardrailRefusal } from '../refusal.ts';
 import { defaultReason, notRun } from '../stored-decisions.ts';

@@ -10,9 +10,9 @@
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { isFleet } from '../../../features/fleet/brand.ts';
-import type { Agent } from '../../../features/flow/open.ts';
-import type { Fuzzed } from '../../../features/flow/testing/fuzz.ts';
-import type { FlowSnapshot } from '../../../features/flow/inspection/inspect.ts';
+import type { Agent } from '../../../features/fleet/engine/open.ts';
+import type { Fuzzed } from '../../../features/fleet/engine/testing/fuzz.ts';
+import type { FlowSnapshot } from '../../../features/fleet/engine/inspection/inspect.ts';
 import { flowAttention } from '../../../operations/attention.ts';
 import type { Deployment } from '../../../operations/index.ts';
 import { hostTarget } from '../../../operations/targets.ts';
@@ -146,10 +146,10 @@ async function fuzz(file: string | undefined, flags: Parsed, surface: Surface, j
     throw new ProblemError({ kind: 'usage', what: 'fuzz requires a module that exports agents', next: example });
   }
   const messages = flags.number('messages') ?? 2000;
-  const { importAgents } = await import('../../../features/flow/testing/replay.ts');
+  const { importAgents } = await import('../../../features/fleet/engine/testing/replay.ts');
   const exported = await loadModule(file, example, () => importAgents(resolve(surface.cwd, file)));
   const chosen = unwrap(chosenAgents(exported, file, flags, example));
-  const { fuzzAgent } = await import('../../../features/flow/testing/fuzz.ts');
+  const { fuzzAgent } = await import('../../../features/fleet/engine/testing/fuzz.ts');
   const seed = flags.text('seed') ?? '1';
   const agents: Fuzzed[] = [];
   for (const agent of chosen) agents.push(await fuzzAgent(agent, { seed, messages }));
@@ -185,7 +185,7 @@ async function replay(
       next: example,
     });
   }
-  const { exportedAgents, isSystemAgent, replayFlow } = await import('../../../features/flow/index.ts');
+  const { exportedAgents, isSystemAgent, replayFlow } = await import('../../../features/fleet/engine/index.ts');
   const exported = await loadModule(file, example, async () =>
     isOfFleet
       ? (await import('../fleet/load.ts')).importModule(file, surface.cwd)

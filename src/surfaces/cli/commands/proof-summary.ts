@@ -4,8 +4,8 @@ import { recordText } from '../../../core/structures/plain-names.ts';
 import { getField, type Json } from '../../../core/kernel/index.ts';
 import { referencedBlob } from '../../../core/protocol/stored-payload.ts';
 import type { ProvedFact } from '../../../features/fleet/inspect/proof-check.ts';
-import { CALLBACK_STEP } from '../../../features/flow/client/callbacks.ts';
-import { parseStepKey, SharedValuesByItem, type StepEntry } from '../../../features/flow/storage/payloads.ts';
+import { CALLBACK_STEP } from '../../../features/fleet/engine/client/callbacks.ts';
+import { parseStepKey, SharedValuesByItem, type StepEntry } from '../../../features/fleet/engine/storage/payloads.ts';
 import { iso } from '../../shared/summary.ts';
 import { clean, plural } from '../../shared/terminal.ts';
 

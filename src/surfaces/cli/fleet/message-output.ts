@@ -3,9 +3,13 @@ import { userKey } from '../../../core/protocol/user-key.ts';
 import { pickMetadata } from '../../../core/structures/message-metadata.ts';
 import type { FleetConnection } from '../../../features/fleet/client/connection.ts';
 import { remoteAccess } from '../../../features/fleet/client/remote-access.ts';
-import { type DescribesForUser, type MessageMethods, messageMethods } from '../../../features/flow/client/message-methods.ts';
-import type { EndEvent } from '../../../features/flow/streams/stream-events.ts';
-import { requireOwnMessage } from '../../../features/flow/client/user-view.ts';
+import {
+  type DescribesForUser,
+  type MessageMethods,
+  messageMethods,
+} from '../../../features/fleet/engine/client/message-methods.ts';
+import type { EndEvent } from '../../../features/fleet/engine/streams/stream-events.ts';
+import { requireOwnMessage } from '../../../features/fleet/engine/client/user-view.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';

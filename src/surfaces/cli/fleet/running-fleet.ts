@@ -6,7 +6,7 @@ import { isUtf8 } from 'node:buffer';
 import { buffer as readAll } from 'node:stream/consumers';
 import type { QueueingConnection } from '../../../features/fleet/backlog/client.ts';
 import type { FleetConnection } from '../../../features/fleet/client/connection.ts';
-import { aMessageId } from '../../../features/flow/client/send-options.ts';
+import { aMessageId } from '../../../features/fleet/engine/client/send-options.ts';
 import { aFleetName } from '../../../features/fleet/names.ts';
 import { parseExactJson } from '../../../core/kernel/exact-json.ts';
 import { checkArgument, copyJson, InvalidOptionError, isId, errorMessage, SkeinError } from '../../../core/kernel/index.ts';

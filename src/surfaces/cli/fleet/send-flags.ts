@@ -1,6 +1,6 @@
 /** Reads the flags of `skein send` that are options of the message. */
 import { errorMessage } from '../../../core/kernel/index.ts';
-import { acceptSendOptions, type DeliveryOptions, type SendOptions } from '../../../features/flow/client/send-options.ts';
+import { acceptSendOptions, type DeliveryOptions, type SendOptions } from '../../../features/fleet/engine/client/send-options.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import type { Pair } from '../../shared/flag-types.ts';
 import type { Parsed } from '../../shared/flags.ts';

@@ -19,7 +19,7 @@ import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
 import { clean, plural, type Style } from '../../shared/terminal.ts';
 import { jsonArgument, typeNamed, withFleet } from '../fleet/running-fleet.ts';
 import { actOptions, gatherOptions } from './member-flags.ts';
-import type { CascadeResult } from '../../../features/flow/definition/mesh-types.ts';
+import type { CascadeResult } from '../../../features/fleet/engine/definition/mesh-types.ts';
 import { awayLines } from './members.ts';
 import { announcePeople } from './people-notice.ts';
 

@@ -5,7 +5,7 @@ import type { Outcome } from '../../../platform/index.ts';
 import type { Pair, TargetTime } from '../../shared/flag-types.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { MEMBER_COMMAND_FLAGS, MESH_FLAGS } from '../help/mesh-flags.ts';
-import type { CascadeOptions } from '../../../features/flow/definition/mesh-types.ts';
+import type { CascadeOptions } from '../../../features/fleet/engine/definition/mesh-types.ts';
 
 const FOR_EITHER_MESH = ['status', 'freeze', 'thaw', 'daily', 'kpis', 'incidents', 'conflicts', 'report'];
 

@@ -2,7 +2,7 @@
 import { formatDuration } from '../../../core/kernel/index.ts';
 import type { FleetConnection } from '../../../features/fleet/index.ts';
 import type { PeopleListener } from '../../../features/fleet/mesh/gather/gather-method.ts';
-import { Broadcast } from '../../../features/flow/definition/member-rules.ts';
+import { Broadcast } from '../../../features/fleet/engine/definition/member-rules.ts';
 import type { Surface } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
 

@@ -1,7 +1,7 @@
 /** A recorded prompt only refers to its recalled memories. This file reads them as they are now, within the caller's rights. */
 import { errorMessage } from '../../../core/kernel/index.ts';
 import type { Conversation } from '../../../features/fleet/inspect/conversation.ts';
-import { memoryLine, type ModelPart, type RecalledMemories } from '../../../features/flow/index.ts';
+import { memoryLine, type ModelPart, type RecalledMemories } from '../../../features/fleet/engine/index.ts';
 import { hideLogins } from '../../shared/surface.ts';
 import { hasRole, mayReadScope } from '../person.ts';
 import type { ApiRequest } from '../route.ts';

@@ -1,6 +1,6 @@
 /** Authenticates requests by their user token, ends them with it, and keeps the operator's details out of their errors. */
 import { type FleetConnection, fleetOfUserToken, REQUEST_ENDED, type UserGrant } from '../../../features/fleet/index.ts';
-import { USER_TOKEN_PERSON } from '../../../features/flow/index.ts';
+import { USER_TOKEN_PERSON } from '../../../features/fleet/engine/index.ts';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import type { ApiContext } from '../context.ts';
 import { ApiError, notFound, type ProblemDetails, toProblemDetails } from '../errors.ts';

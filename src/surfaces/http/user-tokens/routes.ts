@@ -3,7 +3,7 @@
  * `forUser`. They accept only the fields that they name, and check the message's contract first.
  */
 import type { TObject, TSchema } from 'typebox';
-import { COMMENT_CHARS_MAX, type MessageInfo, type StreamEvent } from '../../../features/flow/index.ts';
+import { COMMENT_CHARS_MAX, type MessageInfo, type StreamEvent } from '../../../features/fleet/engine/index.ts';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { typeNamed } from '../../shared/contract-names.ts';

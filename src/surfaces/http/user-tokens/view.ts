@@ -8,7 +8,7 @@ import {
   type StreamEvent,
   TOOL_TYPE,
   type UserView,
-} from '../../../features/flow/index.ts';
+} from '../../../features/fleet/engine/index.ts';
 import { isPlainObject, SkeinError } from '../../../core/kernel/index.ts';
 import type { Person } from '../person.ts';
 import type { ApiRequest } from '../route.ts';

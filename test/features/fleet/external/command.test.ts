@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { command, worker } from '../../../../src/features/fleet/external/index.ts';
-import { agent } from '../../../../src/features/flow/index.ts';
+import { agent } from '../../../../src/features/fleet/engine/index.ts';
 import { defineContract } from '../../../../src/core/protocol/index.ts';
 import { eventually } from '../../../support/poll.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';

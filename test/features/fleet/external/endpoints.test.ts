@@ -9,7 +9,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { defineContract } from '../../../../src/entry/fleet.ts';
 import { a2a, http } from '../../../../src/features/fleet/external/index.ts';
-import { agent } from '../../../../src/features/flow/index.ts';
+import { agent } from '../../../../src/features/fleet/engine/index.ts';
 import { eventually } from '../../../support/poll.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 import { Ask, open } from './fleets.ts';

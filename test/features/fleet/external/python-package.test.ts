@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { worker } from '../../../../src/features/fleet/external/index.ts';
-import { agent, NonRetryableError } from '../../../../src/features/flow/index.ts';
+import { agent, NonRetryableError } from '../../../../src/features/fleet/engine/index.ts';
 import { eventually } from '../../../support/poll.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 import { Ask, hasPython, isRunning, Job, open, PYTHON_PACKAGE } from './fleets.ts';

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { worker } from '../../../../src/features/fleet/external/index.ts';
-import { agent, defineFlag, NonRetryableError } from '../../../../src/features/flow/index.ts';
+import { agent, defineFlag, NonRetryableError } from '../../../../src/features/fleet/engine/index.ts';
 import { eventually } from '../../../support/poll.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 import { Ask, hasPython, isRunning, Job, Note, open, outputsOf, PYTHON_EXAMPLE } from './fleets.ts';

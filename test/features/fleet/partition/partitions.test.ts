@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { addedPartitions, dividePartitions, buildLayout } from '../../../../src/features/fleet/partition/placement.ts';
 import { subscribe } from '../../../../src/features/fleet/subscriptions.ts';
-import { owningPartition } from '../../../../src/features/flow/core/index.ts';
+import { owningPartition } from '../../../../src/features/fleet/engine/core/index.ts';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../../src/entry/index.ts';
 import { until } from '../../../support/poll.ts';
 import { openPartitions } from './partitions.ts';

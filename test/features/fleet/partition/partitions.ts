@@ -6,7 +6,7 @@ import { NodeLimits } from '../../../../src/features/fleet/partition/node-limits
 import { openPartition, toFlowPlan } from '../../../../src/features/fleet/partition/open.ts';
 import { dividePartitions, buildLayout } from '../../../../src/features/fleet/partition/placement.ts';
 import { FleetRouter } from '../../../../src/features/fleet/partition/router.ts';
-import { owningPartition } from '../../../../src/features/flow/core/index.ts';
+import { owningPartition } from '../../../../src/features/fleet/engine/core/index.ts';
 import { SkeinError } from '../../../../src/core/kernel/index.ts';
 import { fileBlobs, SqliteStore } from '../../../../src/runtime/embedded/index.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it } from 'vitest';
 import { partitionDirectory } from '../../../../src/features/fleet/names.ts';
-import { replayFlow } from '../../../../src/features/flow/index.ts';
+import { replayFlow } from '../../../../src/features/fleet/engine/index.ts';
 import { archiveRows } from '../../../../src/runtime/embedded/store/history/history-archive.ts';
 import { decodeReads } from '../../../../src/runtime/embedded/store/encryption.ts';
 import { transaction } from '../../../../src/runtime/embedded/transaction.ts';

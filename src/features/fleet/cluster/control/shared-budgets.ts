@@ -15,7 +15,7 @@ import {
   type Spend,
   totalBudget,
   withoutCeilings,
-} from '../../../flow/core/limits/budgets.ts';
+} from '../../engine/core/limits/budgets.ts';
 
 export const READ_MS = 100;
 /** If a node's last reading is older than this, the node starts no handler that a budget covers. */

@@ -12,7 +12,7 @@ import { postgresBlobs } from '../../../../runtime/postgres/blobs.ts';
 import { countLettersByAudience, type Database, readLedger } from '../../../../runtime/postgres/index.ts';
 import { readRecords } from '../../../../runtime/postgres/records.ts';
 import { recordPages } from '../../../../runtime/embedded/pages.ts';
-import type { Account } from '../../../flow/core/limits/budgets.ts';
+import type { Account } from '../../engine/core/limits/budgets.ts';
 import { partitionHost, PARTITIONS_MAX } from '../../names.ts';
 import type { ClusterClient } from '../client.ts';
 import { readStoredAccounts } from '../regions/progress.ts';

@@ -4,7 +4,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { type Database, retryDuringOutage } from '../../../../runtime/postgres/index.ts';
-import { NonRetryableError } from '../../../flow/index.ts';
+import { NonRetryableError } from '../../engine/index.ts';
 import { scopeOfUserHash } from '../../../memory/core/sharing/access.ts';
 import { type Cipher, openValue, sealValue } from '../../../memory/shared/cipher.ts';
 import type { PendingLearnRequest } from '../../../memory/pending-learns.ts';

@@ -5,7 +5,7 @@
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { Context, Actor, ActorInput } from '../../../../core/ports/index.ts';
 import { type Contract, defineContract, Type } from '../../../../core/protocol/index.ts';
-import type { HostInternals } from '../../../flow/open.ts';
+import type { HostInternals } from '../../engine/open.ts';
 import type { FleetEffects } from '../../core/index.ts';
 import { partitionHost } from '../../names.ts';
 import type { ClusterNode } from '../types.ts';

@@ -6,8 +6,8 @@
 import { StoreError } from '../../../../core/ports/index.ts';
 import { FLEET_REALM, OF_FLEET } from '../../../../runtime/postgres/history-rows.ts';
 import type { Queryable } from '../../../../runtime/postgres/index.ts';
-import { BUDGET_TABLE } from '../../../flow/core/limits/budgets.ts';
-import { FLOW_ACTOR } from '../../../flow/core/plan.ts';
+import { BUDGET_TABLE } from '../../engine/core/limits/budgets.ts';
+import { FLOW_ACTOR } from '../../engine/core/plan.ts';
 
 const SELECT_PROGRESS = `
   SELECT name, incarnation, commit_sequence AS sequence, (

@@ -1,5 +1,5 @@
 /** What a node needs in order to create and check the user tokens of its cluster. */
-import { notUpgraded } from '../../../flow/client/user-addresses.ts';
+import { notUpgraded } from '../../engine/client/user-addresses.ts';
 import type { Partitions } from '../../partition/start.ts';
 import type { TokenSource } from '../../users/tokens.ts';
 import { everyNodeSupports } from '../roster.ts';

@@ -17,7 +17,7 @@ import {
   SkeinError,
 } from '../../../../core/kernel/index.ts';
 import type { GatherTarget } from '../../../../platform/gather-types.ts';
-import { Delegate } from '../../../flow/definition/member-rules.ts';
+import { Delegate } from '../../engine/definition/member-rules.ts';
 import type { ActResult, BeginRecord, OperationRecords } from '../../../mesh/core/index.ts';
 import type { ClusterNode } from '../../cluster/types.ts';
 import { TASK_PREFIX } from '../../names.ts';

@@ -4,19 +4,19 @@
  */
 import { randomUUID } from 'node:crypto';
 import { type Json, sha256Hex } from '../../../../core/kernel/index.ts';
-import type { Agent } from '../../../flow/index.ts';
-import { type FlowClient, idempotencyKeyForName } from '../../../flow/client/client.ts';
-import type { Input } from '../../../flow/client/input.ts';
-import { newId } from '../../../flow/client/real-time.ts';
+import type { Agent } from '../../engine/index.ts';
+import { type FlowClient, idempotencyKeyForName } from '../../engine/client/client.ts';
+import type { Input } from '../../engine/client/input.ts';
+import { newId } from '../../engine/client/real-time.ts';
 import type { GatherRequest, GatherTarget } from '../../../../platform/gather-types.ts';
 import type { Cleanups } from '../cleanups.ts';
 import { activeTrace } from '../../../../platform/tracing/spans.ts';
-import type { Charge } from '../../../flow/core/limits/budgets.ts';
-import { deriveMessageId } from '../../../flow/client/send-options.ts';
-import { Broadcast } from '../../../flow/definition/member-rules.ts';
+import type { Charge } from '../../engine/core/limits/budgets.ts';
+import { deriveMessageId } from '../../engine/client/send-options.ts';
+import { Broadcast } from '../../engine/definition/member-rules.ts';
 import type { HandlerOperation } from '../handler-methods.ts';
 import { DEADLINE_ATTRIBUTE } from './person.ts';
-import { deriveWorkId } from '../../../flow/execution/work-ids.ts';
+import { deriveWorkId } from '../../engine/execution/work-ids.ts';
 import { operationKey } from '../operation-key.ts';
 
 /** How long a broadcast stays in a person's inbox. */

@@ -5,8 +5,8 @@
  */
 import { type Json, SkeinError } from '../../../../core/kernel/index.ts';
 import type { GatherChoice, GatherRequest, GatherTarget } from '../../../../platform/gather-types.ts';
-import type { AgentStatus } from '../../../flow/core/index.ts';
-import type { Agent } from '../../../flow/index.ts';
+import type { AgentStatus } from '../../engine/core/index.ts';
+import type { Agent } from '../../engine/index.ts';
 import type { Answerers } from './answerers.ts';
 import { selectorNames } from '../cascade.ts';
 import type { MemberTask, Veto } from '../guard.ts';

@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { checkArgument, errorMessage, InvalidDataError } from '../../../../core/kernel/index.ts';
 import { aContract, type Contract, isViolation, jsonSchemaValidator, type Validator } from '../../../../core/protocol/index.ts';
-import { acceptPayload } from '../../../flow/storage/payloads.ts';
+import { acceptPayload } from '../../engine/storage/payloads.ts';
 import { type GatherPlan, startGather } from '../../../mesh/gather/engine.ts';
 import type { Gather, GatherOptions, GatherRequest, GatherSource } from '../../../../platform/gather-types.ts';
 import { activeTrace } from '../../../../platform/tracing/spans.ts';

@@ -8,8 +8,8 @@
 import { randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import { CancelledError, ClosedError, getField, SkeinError } from '../../../../core/kernel/index.ts';
-import type { Agent } from '../../../flow/index.ts';
-import { acceptPayload } from '../../../flow/storage/payloads.ts';
+import type { Agent } from '../../engine/index.ts';
+import { acceptPayload } from '../../engine/storage/payloads.ts';
 import type {
   GatherOptions,
   GatherRequest,

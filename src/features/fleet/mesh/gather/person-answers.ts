@@ -1,10 +1,10 @@
 /** Checks a person's answer against the contract, in the fleet's process, and delivers it to the handler that waits for it. */
 import { SkeinError } from '../../../../core/kernel/index.ts';
-import { ANSWER_PREFIX } from '../../../flow/core/index.ts';
-import type { Agent } from '../../../flow/index.ts';
-import type { MessageAccess } from '../../../flow/client/message-access.ts';
-import { acceptPayload } from '../../../flow/storage/payloads.ts';
-import { encodeValue } from '../../../flow/storage/values.ts';
+import { ANSWER_PREFIX } from '../../engine/core/index.ts';
+import type { Agent } from '../../engine/index.ts';
+import type { MessageAccess } from '../../engine/client/message-access.ts';
+import { acceptPayload } from '../../engine/storage/payloads.ts';
+import { encodeValue } from '../../engine/storage/values.ts';
 import type { PersonReply } from './person.ts';
 
 /** Answers the message `id` at the person `member`. The sender has checked that `reply.by` may do so. */

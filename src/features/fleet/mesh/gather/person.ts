@@ -4,11 +4,11 @@
  */
 import { checkArgument, checkOptions, InvalidOptionError, is } from '../../../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../../../core/protocol/index.ts';
-import { type AgentPayload, ANSWER_PREFIX } from '../../../flow/core/index.ts';
-import type { Agent, AgentContext } from '../../../flow/index.ts';
-import { Ask, Broadcast, Delegate } from '../../../flow/definition/member-rules.ts';
-import { agent, NonRetryableError } from '../../../flow/open.ts';
-import type { FlowServices, RunIo } from '../../../flow/execution/run-services.ts';
+import { type AgentPayload, ANSWER_PREFIX } from '../../engine/core/index.ts';
+import type { Agent, AgentContext } from '../../engine/index.ts';
+import { Ask, Broadcast, Delegate } from '../../engine/definition/member-rules.ts';
+import { agent, NonRetryableError } from '../../engine/open.ts';
+import type { FlowServices, RunIo } from '../../engine/execution/run-services.ts';
 
 /** The attribute of a question that says when nobody needs its answer any more, in milliseconds since the epoch. */
 export const DEADLINE_ATTRIBUTE = 'skein.deadline';

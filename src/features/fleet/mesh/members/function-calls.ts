@@ -2,7 +2,7 @@
 import { createHmac, createPrivateKey, createPublicKey, type KeyObject, sign } from 'node:crypto';
 import { parseExactJson } from '../../../../core/kernel/exact-json.ts';
 import { checkOptions, InvalidOptionError, is, type OptionRules } from '../../../../core/kernel/index.ts';
-import type { Spend } from '../../../flow/core/index.ts';
+import type { Spend } from '../../engine/core/index.ts';
 import { request } from '../../external/endpoint.ts';
 import {
   ERROR_HEADER,

@@ -3,8 +3,8 @@
  * actions and gathers.
  */
 import type { Contract, DataOf, ResultOf } from '../../../../core/protocol/index.ts';
-import type { ActionHandlers } from '../../../flow/definition/actions.ts';
-import type { SpendReport } from '../../../flow/definition/context.ts';
+import type { ActionHandlers } from '../../engine/definition/actions.ts';
+import type { SpendReport } from '../../engine/definition/context.ts';
 
 type Contracts = readonly Contract[];
 

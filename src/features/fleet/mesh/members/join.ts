@@ -2,7 +2,7 @@
 import { resolve } from 'node:path';
 import { checkOptions, is, type OptionRules } from '../../../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../../../core/protocol/index.ts';
-import { anAction } from '../../../flow/definition/member-rules.ts';
+import { anAction } from '../../engine/definition/member-rules.ts';
 import { findFleet } from '../../client/connection.ts';
 import { aFleetName, stateDirectory } from '../../names.ts';
 import { checkDeclaration, JOIN_RULES, JOIN_TIMEOUT_MS } from './join-options.ts';

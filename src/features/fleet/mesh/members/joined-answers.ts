@@ -4,11 +4,11 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { CancelledError, errorMessage } from '../../../../core/kernel/index.ts';
-import { acceptPayload } from '../../../flow/storage/payloads.ts';
+import { acceptPayload } from '../../engine/storage/payloads.ts';
 import type { AnswerContext, JoinMeshOptions } from './join-types.ts';
 import type { AskLine, ClientLine } from './member-lines.ts';
 import { freezePayload, acceptRemotePayload } from '../action-runner.ts';
-import { acceptSpend } from '../../../flow/definition/usage.ts';
+import { acceptSpend } from '../../engine/definition/usage.ts';
 import type { SpendReports } from './spend-reports.ts';
 import { operationKey } from '../operation-key.ts';
 

@@ -9,7 +9,7 @@ import { randomUUID } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage, SkeinError, TIMER_MS_MAX } from '../../../../core/kernel/index.ts';
-import { guarded } from '../../../flow/definition/description.ts';
+import { guarded } from '../../engine/definition/description.ts';
 import { type HostEffect, type HostInput, MemberHost, type SectorToHost } from '../../../mesh/core/index.ts';
 import { systemClock } from '../alarm.ts';
 import { Driver } from '../driver.ts';

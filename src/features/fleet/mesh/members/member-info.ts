@@ -2,7 +2,7 @@
  * Converts the mesh's internal member records into the public `MeshMember`. The mesh protocol knows only labels, so the rest of a
  * member's declaration travels in reserved labels that start with `$`.
  */
-import type { Agent } from '../../../flow/index.ts';
+import type { Agent } from '../../engine/index.ts';
 import type { MemberInfo } from '../../../mesh/core/index.ts';
 import { impedance } from '../../../mesh/core/members/listing.ts';
 import type { MeshMember } from '../types.ts';

@@ -12,7 +12,7 @@ import {
   type OptionRule,
   type OptionRules,
 } from '../../../../core/kernel/index.ts';
-import { someLabels } from '../../../flow/definition/member-rules.ts';
+import { someLabels } from '../../engine/definition/member-rules.ts';
 import type { ConflictType, Frame } from '../../../mesh/core/index.ts';
 import type { PresentedKey, RequestFields, SignedStatement } from '../../keys/statement.ts';
 

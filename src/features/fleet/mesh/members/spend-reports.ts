@@ -4,8 +4,8 @@
  */
 import { randomUUID } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { ActionHandlers } from '../../../flow/definition/actions.ts';
-import type { Spend } from '../../../flow/core/index.ts';
+import type { ActionHandlers } from '../../engine/definition/actions.ts';
+import type { Spend } from '../../engine/core/index.ts';
 import { unlessAborted } from '../../client/abort.ts';
 import { operationKey } from '../operation-key.ts';
 

@@ -1,7 +1,7 @@
 /** `skein send`: sends one message to a fleet, and can wait for its result or print its stream. */
 import { randomUUID } from 'node:crypto';
 import { isId } from '../../../../core/kernel/index.ts';
-import type { Receipt } from '../../../../features/flow/index.ts';
+import type { Receipt } from '../../../../features/fleet/engine/index.ts';
 import type { FleetSummary } from '../../../../features/fleet/client/wire.ts';
 import { unwrap } from '../../../../platform/problem.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';

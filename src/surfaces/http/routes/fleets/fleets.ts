@@ -1,5 +1,5 @@
 /** The routes that describe the fleets, flows and shards of the state directory and its cluster, running or stopped. */
-import type { AgentStatus } from '../../../../features/flow/index.ts';
+import type { AgentStatus } from '../../../../features/fleet/engine/index.ts';
 import { errorMessage, SkeinError } from '../../../../core/kernel/index.ts';
 import { readFleetSeries, requireFleet, type StoredFleet } from '../../../../operations/index.ts';
 import { countMessages } from '../../../../operations/message-counts.ts';

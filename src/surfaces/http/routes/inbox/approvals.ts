@@ -3,7 +3,11 @@
  * cluster.
  */
 import type { Static } from 'typebox';
-import { COMMENT_CHARS_MAX, type FlowApprovals, toApprovalRequest } from '../../../../features/flow/approvals/approval-store.ts';
+import {
+  COMMENT_CHARS_MAX,
+  type FlowApprovals,
+  toApprovalRequest,
+} from '../../../../features/fleet/engine/approvals/approval-store.ts';
 import { Type } from '../../../../core/protocol/index.ts';
 import { referencedBlob } from '../../../../core/protocol/stored-payload.ts';
 import { decideApprovals, filterApprovals, type StoredApprovals } from '../../../../operations/index.ts';

@@ -3,7 +3,7 @@
  * The token in that URL is the only credential, so responses reveal no more than the sender needs.
  */
 import type { IncomingMessage } from 'node:http';
-import { parseCallbackToken } from '../../../../features/flow/client/callbacks.ts';
+import { parseCallbackToken } from '../../../../features/fleet/engine/client/callbacks.ts';
 import { SkeinError } from '../../../../core/kernel/index.ts';
 import { Type } from '../../../../core/protocol/index.ts';
 import { parseJsonOrNull } from '../../../shared/calls.ts';

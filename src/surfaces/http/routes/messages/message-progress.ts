@@ -3,10 +3,10 @@
  */
 import type { FleetConnection } from '../../../../features/fleet/client/connection.ts';
 import { remoteAccess } from '../../../../features/fleet/client/remote-access.ts';
-import type { MessageAccess } from '../../../../features/flow/client/message-access.ts';
-import type { FindOptions } from '../../../../features/flow/client/message-methods.ts';
-import type { StreamEvent, StreamOptions } from '../../../../features/flow/streams/stream-events.ts';
-import { openStream } from '../../../../features/flow/streams/stream-reader.ts';
+import type { MessageAccess } from '../../../../features/fleet/engine/client/message-access.ts';
+import type { FindOptions } from '../../../../features/fleet/engine/client/message-methods.ts';
+import type { StreamEvent, StreamOptions } from '../../../../features/fleet/engine/streams/stream-events.ts';
+import { openStream } from '../../../../features/fleet/engine/streams/stream-reader.ts';
 import { Type } from '../../../../core/protocol/index.ts';
 import { parseJsonOrNull } from '../../../shared/calls.ts';
 import type { ServerEvent } from '../../events.ts';

@@ -1,0 +1,278 @@
+/**
+ * The policy gate of a flow. Before a handler starts, the gate evaluates two requests: the *start* of the activity, and the
+ * *delivery* of its message. Both are checked against the host's *active* policy and against the *restriction*, an additional
+ * policy that the user's program supplies.
+ *
+ * The verdicts, from mildest to strictest, are `allow`, `trim` (allow with reduced values), `ask` (wait for approval) and `deny`.
+ * The strictest verdict wins, and a verified approval turns `ask` into `allow`.
+ *
+ * A *gated* message is one whose contract has the risk `gated`. It is checked a third time, when it is sent.
+ *
+ * *System agents* (`skein-...`) are agents that Skein adds to the flow. An output or a tool call has no receiving handler at
+ * which it could wait for a verdict, so it is routed to the system agent `OUTPUT_AGENT` or `TOOL_AGENT`.
+ */
+import type { PolicyAction, PolicyGate, SelectiveGate } from '../../../../core/governance/index.ts';
+import type { Json } from '../../../../core/kernel/index.ts';
+import type { Action, Decision, Gate } from '../../../../core/ports/index.ts';
+import { referencedBlob } from '../../../../core/protocol/stored-payload.ts';
+import {
+  type ApprovalDecision,
+  type ApprovalState,
+  CHAT_USER_PERSON,
+  HELD_SUFFIX,
+  isHeld,
+  messageHash,
+  OUTPUT_AGENT,
+  TOOL_AGENT,
+  USER_TOKEN_PERSON,
+} from '../core/approvals.ts';
+import { FLOW_ACTOR } from '../core/plan.ts';
+import type { FlowMessage } from '../core/handlers/run-payload.ts';
+
+const ACTIVITY_PREFIX = 'flow.';
+const SYSTEM_PREFIX = 'skein-';
+
+/** Translates the addresses of a flow and its agents into the principals and resources that policies use. */
+export class PolicyNames {
+  readonly address: string;
+  /** The name of the fleet, or null for a plain flow, whose policies use the host's addresses. */
+  readonly fleet: string | null;
+  readonly #actor: string;
+
+  constructor(address: string, fleet: string | null) {
+    this.address = address;
+    this.fleet = fleet;
+    this.#actor = `${address}/${FLOW_ACTOR}`;
+  }
+
+  /** The principal for everything outside the flow: the sender of inputs and the receiver of outputs. */
+  get outside(): string {
+    return this.fleet === null ? this.address : `fleet:${this.fleet}`;
+  }
+
+  agent(name: string): string {
+    if (name.startsWith(SYSTEM_PREFIX)) return this.outside;
+    return this.fleet === null ? `${this.#actor}/${name}` : `agent:${this.fleet}/${name}`;
+  }
+
+  /**
+   * The principal that sent a message. A gated message has the flow actor as its source, and `subject` then names the sending
+   * agent.
+   */
+  sender(source: string, subject = ''): string {
+    if (source === this.address) return this.outside;
+    if (source === this.#actor && subject !== '') return this.agent(subject);
+    return source.startsWith(`${this.#actor}/`) ? this.agent(source.slice(this.#actor.length + 1)) : source;
+  }
+}
+
+export interface FlowGateOptions {
+  /** The gate of the host. */
+  readonly active: Gate;
+  /** The program's own policy. */
+  readonly restriction: PolicyGate | null;
+  readonly names: PolicyNames;
+  /** The contract types of the flow's messages. */
+  readonly types: ReadonlySet<string>;
+  readonly outputs: ReadonlySet<string>;
+  /** Loads a stored payload, including the part that was moved to a blob. */
+  readonly load: (stored: Json) => Json;
+  /** Returns why an approval decision is not authentic, or null if it is. */
+  readonly findForgery: (decision: ApprovalDecision) => string | null;
+}
+
+interface StartInput {
+  readonly message: FlowMessage;
+  readonly approval?: ApprovalState;
+}
+
+const SEVERITY: Readonly<Record<Decision['verdict'], number>> = { allow: 0, trim: 1, ask: 2, deny: 3 };
+
+export class FlowGate implements Gate {
+  readonly #options: FlowGateOptions;
+  readonly #suffix: string;
+
+  constructor(options: FlowGateOptions) {
+    this.#options = options;
+    this.#suffix = options.restriction === null ? '' : `+${options.restriction.policy.slice(0, 16)}`;
+  }
+
+  get policy(): string {
+    return this.#options.active.policy + this.#suffix;
+  }
+
+  decide(action: Action): Decision {
+    const { active, names, types } = this.#options;
+    const isStart =
+      action.kind === 'effect' &&
+      action.name.startsWith(ACTIVITY_PREFIX) &&
+      action.principal === `${names.address}/${FLOW_ACTOR}`;
+    const isGated = action.kind === 'message' && types.has(action.name) && action.resource.startsWith(names.address);
+    const decision = isStart ? this.#decideStart(action) : isGated ? this.#decideGatedMessage(action) : active.decide(action);
+    return this.#suffix === '' ? decision : { ...decision, policy: decision.policy + this.#suffix };
+  }
+
+  /**
+   * Whether any policy gives this output or tool call a verdict other than `allow`. If so, the caller routes it through a system
+   * agent, and the verdict takes effect when that agent's handler starts. With `receiver`, it asks about a signal to that agent.
+   */
+  objectsTo(agent: string, type: string, data: Json, receiver?: string): boolean {
+    const { names } = this.#options;
+    const resource = receiver === undefined ? names.outside : names.agent(receiver);
+    const request = { id: `${agent}/output`, approvals: [], at: Date.now(), retried: false };
+    try {
+      return this.#decideDelivery(request, type, names.agent(agent), resource, () => data).some(
+        ({ verdict }) => verdict !== 'allow',
+      );
+    } catch {
+      return true;
+    }
+  }
+
+  /**
+   * Decides whether a handler may start, by combining the verdicts on the start and on the delivery. If the message needs
+   * approval, the verdict is `ask` until a person's approval is stored. That approval's hash and signature are then verified.
+   */
+  #decideStart(action: Action): Decision {
+    const { active, restriction, names, load } = this.#options;
+    const agent = action.name.slice(ACTIVITY_PREFIX.length);
+    const isSystem = agent.startsWith(SYSTEM_PREFIX);
+    if (isSystem && agent !== OUTPUT_AGENT && agent !== TOOL_AGENT) return active.decide(action);
+
+    const { message, approval } = action.input as StartInput;
+    let loaded: Json | undefined;
+    const data = (): Json => (loaded ??= referencedBlob(message.data) === null ? message.data : load(message.data));
+    const receiver = names.agent(agent);
+    const isRestricted = !isSystem && restriction?.appliesTo(action) === true;
+
+    // Load a payload from its blob only if a rule may read it.
+    const needsPayload =
+      referencedBlob(message.data) !== null && (isRestricted || !isSelective(active) || active.appliesTo(action));
+    const start: PolicyAction = {
+      ...action,
+      ...(needsPayload ? { input: { ...(action.input as StartInput), message: { ...message, data: data() } } } : {}),
+      ...(names.fleet === null ? {} : { names: { principal: receiver, resource: receiver } }),
+    };
+    const first = active.decide(start);
+
+    const others = this.#decideDelivery(action, message.type, names.sender(message.source), receiver, data);
+    if (isRestricted) others.push(evaluateRestriction(restriction, start));
+    const isAskedByPolicy = isHeld(message) || [first, ...others].some(({ verdict }) => verdict === 'ask');
+    // A tool call can ask for approval by itself, with the option `approval` of `ctx.authorize`.
+    const why = agent === TOOL_AGENT ? (data() as { readonly approval?: string }).approval : undefined;
+    if (why !== undefined) others.push({ verdict: 'ask', id: first.id, policy: first.policy, reason: 'needs-approval', why });
+    let decision = strictest(first, others);
+
+    // The end user may answer a request whose reason is just the tool's own, so a policy's must differ from that.
+    if (isAskedByPolicy && decision.verdict === 'ask' && decision.why === why) {
+      decision = { ...decision, why: `${decision.why} (required by a policy)` };
+    }
+
+    // Once approval was requested, or the message was marked as held when it was sent, it needs approval whatever the policy now
+    // says.
+    if (decision.verdict === 'deny' || (approval === undefined && !isHeld(message))) return decision;
+    const { id, policy } = first;
+    if (approval?.decision?.decision !== 'approve') {
+      const reason = decision.verdict === 'ask' ? decision.why : `a policy requires approval for ${message.type}`;
+      return { verdict: 'ask', id, policy, reason: 'needs-approval', why: reason };
+    }
+
+    // The policy was activated after the user was asked.
+    const { by } = approval.decision;
+    if (isAskedByPolicy && (by.startsWith(USER_TOKEN_PERSON) || by.startsWith(CHAT_USER_PERSON))) {
+      return { verdict: 'deny', id, policy, reason: "approval-invalid (a policy requires an operator's approval)" };
+    }
+
+    const isForOtherMessage = approval.decision.hash !== messageHash(names.address, message);
+    const problem = isForOtherMessage ? 'it was signed for another message' : this.#options.findForgery(approval.decision);
+    if (problem !== null) return { verdict: 'deny', id, policy, reason: `approval-invalid (${problem})` };
+    return first.verdict === 'trim' ? first : { verdict: 'allow', id, policy, reason: 'approved' };
+  }
+
+  /**
+   * Decides whether a gated message may be sent. If it needs approval, it is allowed for now, with `HELD_SUFFIX` added to the
+   * decision's id. `#decideStart` then holds it for approval at each receiver.
+   */
+  #decideGatedMessage(action: Action): Decision {
+    const { active, names, outputs, load } = this.#options;
+    const isInBlob = referencedBlob(action.input) !== null;
+    const input = isInBlob ? load(action.input as Json) : (action.input as Json);
+    const sender = names.sender(action.principal, action.subject);
+    const first = active.decide({
+      ...action,
+      input,
+      ...(names.fleet === null ? {} : { names: { principal: sender, resource: names.outside } }),
+    });
+    const data = (): Json => (first.verdict === 'trim' ? (first.input as Json) : input);
+    const decision = strictest(
+      first,
+      outputs.has(action.name) ? this.#decideDelivery(action, action.name, sender, names.outside, data) : [],
+    );
+    const { id, policy, reason } = decision;
+    // A payload in a blob cannot be trimmed, so it is denied.
+    if (first.verdict === 'trim' && isInBlob) return { verdict: 'deny', id, policy, reason: first.reason };
+    if (decision.verdict !== 'ask') return decision;
+    return first.verdict === 'trim'
+      ? { ...first, id: id + HELD_SUFFIX }
+      : { verdict: 'allow', id: id + HELD_SUFFIX, policy, reason };
+  }
+
+  /**
+   * Evaluates the delivery of a message. In a flow that is not part of a fleet, only rules annotated `@approval` apply, because
+   * its other rules were not written for deliveries. With `granted`, a delivery needs no `permit` rule, but a `forbid` rule still
+   * denies it.
+   */
+  #decideDelivery(
+    { id, approvals, at, retried }: Pick<Action, 'id' | 'approvals' | 'at' | 'retried'>,
+    type: string,
+    principal: string,
+    resource: string,
+    data: () => Json,
+  ): Decision[] {
+    const { active, restriction, names } = this.#options;
+    const scope = { kind: 'message', name: type, ...(names.fleet === null ? { approvalsOnly: true as const } : {}) } as const;
+    const request = (): PolicyAction => ({
+      ...scope,
+      id,
+      principal,
+      resource,
+      input: data(),
+      approvals,
+      at,
+      retried,
+      granted: true,
+    });
+    const decisions: Decision[] = [];
+    if (isSelective(active) && active.appliesTo(scope)) decisions.push(active.decide(request()));
+    if (restriction?.appliesTo(scope) === true) decisions.push(evaluateRestriction(restriction, request()));
+    // A delivery cannot be trimmed, so `trim` becomes `deny`. Only a gated message can be trimmed, and that happens when it is
+    // sent.
+    return decisions.map((one) =>
+      one.verdict === 'trim' ? { verdict: 'deny', id: one.id, policy: one.policy, reason: one.reason } : one,
+    );
+  }
+}
+
+/** Whether the gate can tell in advance if any of its rules applies to a request. */
+function isSelective(gate: Gate): gate is SelectiveGate {
+  return 'appliesTo' in gate;
+}
+
+/**
+ * Evaluates the program's own policy. Its decisions are not recorded for `skein policy explain`, so a denial itself says which
+ * rule failed and why.
+ */
+function evaluateRestriction(restriction: PolicyGate, action: PolicyAction): Decision {
+  const { decision, errors } = restriction.explain(action);
+  if (decision.verdict !== 'deny' || errors.length === 0) return decision;
+  return { ...decision, policies: errors.map(({ policy, message }) => `${policy} (${message})`) };
+}
+
+/** The strictest of the decisions. It carries the policy hash of `first`, which is the decision of the active policy. */
+function strictest(first: Decision, others: readonly Decision[]): Decision {
+  let chosen = first;
+  for (const other of others) if (SEVERITY[other.verdict] > SEVERITY[chosen.verdict]) chosen = other;
+  if (chosen.verdict !== 'ask') return chosen === first ? first : { ...chosen, policy: first.policy };
+  const reasons = [first, ...others].flatMap((one) => (one.verdict === 'ask' ? [one.why] : []));
+  return { ...chosen, policy: first.policy, why: [...new Set(reasons)].join('; ') };
+}

@@ -1,0 +1,619 @@
+/**
+ * The actor `flow`. It owns every message from its arrival until each agent that receives it has finished. A handler runs as an
+ * activity, and what it emits is committed with the completion of its input, so that a crash neither loses nor duplicates it.
+ *
+ * This file loads the records and dispatches the inputs to two helpers:
+ * - `Workload` holds the items and the agents' queues (`lines`).
+ * - `HandlerRuns` starts handlers and processes their reports and outcomes. Its `editions` are the canaries.
+ *
+ * A *gated* message, whose contract has the risk `gated`, passes through the host's policy gate and then comes back to the actor.
+ *
+ * In a cluster, each partition of a fleet has its own actor. `streams` carries numbered *transfers*, such as messages and
+ * results, between partitions. `spans` tracks which partitions work on an input. One of them stores the input's signals, and
+ * `isBranch` is true in the others.
+ */
+import { flow, host } from '../../../../core/contracts/index.ts';
+import { assert, type Id, isId, type Json, type Millis, sha256Hex } from '../../../../core/kernel/index.ts';
+import { type AnswerTo, type QuestionOf, dispatchQuery } from '../../../../core/kernel/queries.ts';
+import type { ColdActor, ColdActorInput, Context, LocalInput, RecordsInput, StoredRecord } from '../../../../core/ports/index.ts';
+import { isRecordOf, recordValue } from '../../../../core/ports/tables.ts';
+import { unpackTrace } from '../../../../core/ports/trace-context.ts';
+import { type Contract, messageIdentityKey, type Envelope } from '../../../../core/protocol/index.ts';
+import { sendingPerson } from './person.ts';
+import { APPROVAL_TABLE, type ApprovalDecision } from './approvals.ts';
+import {
+  EXPIRY,
+  OUTPUT_TABLE,
+  type OutputRelease,
+  RELEASE_READ,
+  RESULT_AGE_TABLE,
+  RESULT_HOLD_TABLE,
+  RESULT_TABLE,
+  TRIM,
+} from './retention/archive.ts';
+import { RANGE_TABLE } from './retention/output-range.ts';
+import { Arrivals } from './partitions/arrivals.ts';
+import type { ReservationState } from './limits/accounting.ts';
+import { RESERVATION_TABLE } from './limits/reservations.ts';
+import { BREAKER_TABLE } from './limits/breaker.ts';
+import { type Reservation, BUDGET_TABLE, type Charge, ChargeIntent } from './limits/budgets.ts';
+import { type Release, RELEASE_TABLE } from './canary.ts';
+import { COMPENSATING_TABLE } from './handlers/cancellation.ts';
+import { type Advance, AdvanceIntent } from './canary-releases.ts';
+import { COLD_COUNT_TABLE, type ColdRetained, PARENT_READ, RECALL_READ } from './retention/cold-retained.ts';
+import { EMITTED_KEY_TABLE, KEY_CLAIM_TABLE, KEY_READ, KEY_SWEEP } from './emitted-keys.ts';
+import { TTL_TIMER } from './limits/deadlines.ts';
+import { Erasure, ERASURE_READ } from './retention/erasure.ts';
+import { EVENT_TABLE } from './reports/events.ts';
+import { EXPIRE_READ, Expiry } from './retention/expiry.ts';
+import { decodeInputOptions, type InputOptions } from './input-options.ts';
+import { type Item, ITEM_TABLE, decodeMessageRecord, PAYLOAD_TABLE } from './items.ts';
+import { KEY_TABLES, KEY_TIMER } from './limits/key-limits.ts';
+import { RESULT_READ } from './handlers/message-requests.ts';
+import { type OpenPart, openParts } from './reports/open-parts.ts';
+import { ORIGIN_TABLE, Origins } from './origins.ts';
+import { ADDRESSED_PREFIX, findAmbiguity, FLOW_ACTOR, findPlanProblems } from './plan.ts';
+import { RateAllowance, RATE_TABLE, type RateRecord } from './limits/rate.ts';
+import { makeReceipt } from './receipt.ts';
+import { COLD_KEY_TABLE, COLD_RETAINED_TABLE, RETAINED_TABLE } from './retention/retained.ts';
+import { HandlerRuns } from './handlers/runs.ts';
+import { SAMPLE_TABLE, SERIES_TABLE } from './reports/series.ts';
+import { SPENDING_HEAD_TABLE, SPENDING_TABLE, USER_SPENDING_TABLE } from './limits/spending.ts';
+import { SPAN_TABLE, SPAN_TIMER, WANT_TABLE } from './partitions/spans.ts';
+import type { FlowMessage } from './handlers/run-payload.ts';
+import { STATE_TABLE, STATE_USE_TABLE, STATEFUL_TABLE } from './state.ts';
+import { type FlowStatus, type Outline, buildOutline, inputCapacity, buildFlowStatus, COUNT_TABLE } from './reports/status.ts';
+import { type Report, type SignalState, STEP_TABLE } from './handlers/steps.ts';
+import { OUTBOUND_TABLE, STREAM_TABLE, type StreamTotals, type Transfer, type TransferBatch } from './partitions/streams.ts';
+import { linkToUser, traceCall, USER_TABLE } from './retention/user-index.ts';
+import { ATTRIBUTE_TABLE, CHUNK_TABLE, type ExpiredView, VIEW_TABLE } from './reports/views.ts';
+import { CALLBACK_PREFIX, SIGNAL_TABLE, WAIT_TABLE } from './handlers/waits.ts';
+import { type FlowActorOptions, Workload } from './workload.ts';
+import { namedUser, userFromSession, pickUser, pickWorkId, ttlFromSession, withUser, workIdFromSession } from './users.ts';
+import type { ColdEffects } from './tables.ts';
+
+/** Has a record if the flow was stopped while handlers were running, so that the next load does not count that as a crash. */
+const STOPPED_TABLE = 'stopped';
+
+const COLD_TABLES = [
+  PAYLOAD_TABLE,
+  STEP_TABLE,
+  STATE_TABLE,
+  STATE_USE_TABLE,
+  OUTPUT_TABLE,
+  RESULT_TABLE,
+  RESULT_AGE_TABLE,
+  RESULT_HOLD_TABLE,
+  EVENT_TABLE,
+  VIEW_TABLE,
+  CHUNK_TABLE,
+  ATTRIBUTE_TABLE,
+  USER_TABLE,
+  SAMPLE_TABLE,
+  SPENDING_TABLE,
+  USER_SPENDING_TABLE,
+  COLD_RETAINED_TABLE,
+  COLD_KEY_TABLE,
+  EMITTED_KEY_TABLE,
+];
+/** Only the flow's own process may send these. */
+const COMMANDS: readonly Contract[] = [
+  flow.ReportIntent,
+  flow.SignalIntent,
+  flow.CancelIntent,
+  flow.StopIntent,
+  flow.DecideIntent,
+  ChargeIntent,
+];
+const PARTITION_COMMANDS: readonly Contract[] = [flow.TransferIntent, flow.TransferredIntent, AdvanceIntent];
+const COMMAND_TYPES: ReadonlySet<string> = new Set([...COMMANDS, ...PARTITION_COMMANDS].map(({ type }) => type));
+
+export interface FlowQueries {
+  status(): FlowStatus;
+  /** How many inputs may be sent now. */
+  capacity(): number;
+  /** How many handlers are running. */
+  running(): number;
+  /** Whether the result of this input is still to come. */
+  pending(question: { id: string }): boolean;
+  /** The receipt of the open input with this `messageIdentityKey`, or null. */
+  receipt(question: { key: string }): string | null;
+  reservation(question: { key: string }): Reservation | null;
+  'call-reservation'(question: { key: string; id: string }): ReservationState;
+  signals(question: { id: string }): SignalState;
+  'takes-signal'(question: { id: string }): boolean;
+  parts(question: { id: string }): readonly OpenPart[];
+  /** In a cluster: the next transfers that this partition has for the partition `to`. */
+  transfers(question: { to: number; after: number }): TransferBatch;
+  streams(): StreamTotals;
+  congested(): readonly string[];
+}
+
+export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<FlowQueries>> {
+  readonly name: string = FLOW_ACTOR;
+  readonly recordVersion = 3;
+  /** Each activity begins new work, so no handler starts during a freeze. */
+  readonly startsWork = true;
+  readonly contracts: readonly Contract[];
+  readonly coldTables: readonly string[] = COLD_TABLES;
+  readonly #options: FlowActorOptions;
+  readonly #outline: Outline;
+  readonly #work: Workload;
+  readonly #runs: HandlerRuns;
+  readonly #erasure: Erasure;
+  readonly #expiry: Expiry;
+  readonly #origins = new Origins();
+
+  constructor(options: FlowActorOptions) {
+    const problems = findPlanProblems(options);
+    assert(problems.length === 0, `invalid flow: ${problems.join('; ')}`);
+    this.#options = options;
+    this.#outline = buildOutline(options.title ?? options.address, options, options.slo ?? null);
+    this.#work = new Workload(options);
+    this.#runs = new HandlerRuns(this.#work);
+    this.#erasure = new Erasure(this.#work, this.#runs.breakers);
+    this.#expiry = new Expiry(this.#work, this.#runs.states);
+    const publicContracts = [flow.TakeIntent, flow.TakeAnyIntent, flow.LookIntent, flow.ApproveIntent];
+    const commands = options.partition === undefined ? COMMANDS : [...COMMANDS, ...PARTITION_COMMANDS];
+    this.contracts = [...publicContracts, ...commands, ...this.#work.contracts.values()];
+  }
+
+  load(records: Iterable<StoredRecord>, now: Millis, out: ColdEffects): void {
+    const work = this.#work;
+    const runs = this.#runs;
+    const items: Item[] = [];
+    const releases = new Map<string, Release>();
+    const rates = new Map<string, RateRecord>();
+    let wasClosed = false;
+    let outline: Json | undefined;
+
+    work.waits.followClock(now, out);
+    for (const record of records) {
+      const { table, key } = record;
+      if (isRecordOf(ITEM_TABLE, record)) {
+        items.push(work.items.load(key, record.value, (agent, type) => work.contractFor(agent, type), out));
+      } else if (isRecordOf(WAIT_TABLE, record)) {
+        work.waits.loadWait(key, record.value, out);
+      } else if (isRecordOf(SIGNAL_TABLE, record)) {
+        work.waits.loadSignal(record.value, now, out);
+      } else if (isRecordOf(COUNT_TABLE, record)) {
+        work.counters.load(key, record.value);
+      } else if (table === 'outline') {
+        outline = record.value;
+      } else if (isRecordOf(SERIES_TABLE, record)) {
+        work.series.load(key, record.value);
+      } else if (isRecordOf(SPENDING_HEAD_TABLE, record)) {
+        work.spending.load(record.value);
+      } else if (isRecordOf(RELEASE_TABLE, record)) {
+        releases.set(key, record.value);
+      } else if (table === RATE_TABLE) {
+        rates.set(key, recordValue(RATE_TABLE, record.value));
+      } else if (isRecordOf(ORIGIN_TABLE, record)) {
+        this.#origins.load(key, record.value);
+      } else if (isRecordOf(RANGE_TABLE, record)) {
+        work.archive.load(record.value);
+      } else if (table === STATEFUL_TABLE) {
+        runs.states.load(key);
+      } else if (isRecordOf(APPROVAL_TABLE, record)) {
+        work.approvals.load(key, record.value);
+      } else if (isRecordOf(BUDGET_TABLE, record)) {
+        runs.budgets.load(key, record.value);
+      } else if (isRecordOf(RESERVATION_TABLE, record)) {
+        runs.accounting.reservations.load(key, record.value);
+      } else if (isRecordOf(RETAINED_TABLE, record)) {
+        work.recovery.retained.load(key, record.value);
+      } else if (isRecordOf(COLD_COUNT_TABLE, record)) {
+        work.coldRetained.load(record.value);
+      } else if (table === COMPENSATING_TABLE) {
+        work.cancellation.load(key);
+      }
+      // Circuit breakers start closed, so their stored records are deleted.
+      else if (table === BREAKER_TABLE) {
+        out.put(table, key, null);
+      } else if (KEY_TABLES.has(table)) {
+        work.keyLimits.load(record, now, out);
+      } else if (table === STOPPED_TABLE) {
+        wasClosed = true;
+      } else if (isRecordOf(OUTBOUND_TABLE, record)) {
+        this.#loadTransfer(key, record.value);
+      } else if (isRecordOf(KEY_CLAIM_TABLE, record)) {
+        work.emittedKeys.lookUpClaim(key, record.value, out);
+      } else if (isRecordOf(STREAM_TABLE, record)) {
+        work.partition!.streams.loadPosition(key, record.value);
+      } else if (isRecordOf(SPAN_TABLE, record)) {
+        work.partition!.spans.loadSpan(key, record.value, now, out);
+      } else if (isRecordOf(WANT_TABLE, record)) {
+        work.partition!.spans.loadWant(record.value);
+      }
+      // `memory` and `said` are an earlier storage format's tables of states and outputs.
+      else if (table === 'memory') {
+        runs.states.migrate(key, record.value, out);
+      } else if (table === 'said') {
+        work.archive.migrate(key, record.value, out);
+      }
+    }
+
+    out.put('outline', FLOW_ACTOR, { ...this.#outline, ...this.#expiry.load(outline, now) });
+    if (wasClosed) out.put(STOPPED_TABLE, FLOW_ACTOR, null);
+    for (const [name, queue] of work.lines) {
+      if (queue.agent.rateLimit !== undefined && work.partition === undefined) {
+        queue.rate = new RateAllowance(queue.agent.rateLimit, now, rates.get(name));
+      }
+    }
+    runs.editions.load(releases, now, out);
+    runs.budgets.loaded(now, out);
+
+    runs.inherit(
+      items.filter(({ record }) => record.running),
+      wasClosed,
+    );
+    work.restore(items, now, out);
+    work.emittedKeys.loaded(now, out);
+    work.requests.restore(items, out);
+    for (const item of items) runs.accounting.reserveForCalls(item, out);
+    runs.accounting.reservations.loaded((key) => work.items.get(key)?.record.running === true, out);
+
+    work.items.flush(out);
+    out.timer(EXPIRY, now); // this timer also gives the actor its first input, after which it starts the handlers
+  }
+
+  handle(input: ColdActorInput | LocalInput, context: Context, out: ColdEffects): void {
+    this.#work.waits.followClock(context.now, out);
+    if (input.kind === 'message') this.#receive(input.envelope, context, out);
+    else if (input.kind === 'local') for (const report of input.requests) this.#report(report as Report, context, out);
+    else if (input.kind === 'activity') this.#runs.ended(input.key, input.outcome, context, out);
+    else if (input.kind === 'records') this.#read(input, context, out);
+    else this.#fire(input.key, context, out);
+    if (this.#work.emittedKeys.cleared.length > 0) this.#startCleared(context, out);
+    this.#work.recovery.flush(context.now, out);
+    this.#runs.startAll(context, out);
+    this.#work.recovery.flush(context.now, out);
+    this.#work.items.flush(out);
+    this.#flushPartition(context.now, out);
+  }
+
+  prefetch(message: Parameters<ColdRetained['prefetch']>[0]): ReturnType<ColdRetained['prefetch']> {
+    return this.#work.coldRetained.prefetch(message);
+  }
+
+  discardRequest(letter: string): Report {
+    return { do: 'discard', letter, key: '', run: 0 };
+  }
+
+  query<Name extends keyof FlowQueries>(question: QuestionOf<FlowQueries, Name>): AnswerTo<FlowQueries, Name> {
+    const { lines, items, counters, approvals, archive, partition } = this.#work;
+    const handlers: FlowQueries = {
+      capacity: () => {
+        if (partition !== undefined && (partition.isBacklogged || partition.streams.isCongested())) return 0;
+        return Math.min(
+          ...[...lines.values()].map(({ size, suspended, agent }) => inputCapacity(size - suspended, agent.waitingMax)),
+        );
+      },
+      running: () => this.#runs.count,
+      reservation: ({ key }) => this.#runs.budgets.firstReservation(key),
+      'call-reservation': ({ key, id }) => this.#runs.accounting.describeReservation(key, id),
+      receipt: ({ key }) => openReceipt(items.withInputKey(keyDigest(key))),
+      pending: ({ id }) => [...items.causedBy(id)].some(({ record }) => record.resultId === id),
+      signals: ({ id }) => this.#work.waits.describe(id),
+      parts: ({ id }) => openParts(this.#work, this.#runs.accounting, id),
+      'takes-signal': ({ id }) =>
+        partition?.spans.isBranch(id) !== true &&
+        (this.#work.waits.isOpen(id) || this.#work.recovery.retained.hasDeadLetterFor(id)),
+      transfers: ({ to, after }) => partition!.streams.batch(to, after),
+      congested: () => this.#work.congested,
+      streams: () => partition!.streams.totals,
+      status: () =>
+        buildFlowStatus(this.#outline, {
+          queues: lines,
+          counts: counters.counts,
+          releases: this.#runs.editions.releases,
+          approvals: approvals.waiting(),
+          budgets: this.#runs.budgets.status(),
+          breakers: this.#runs.breakers,
+          outputs: archive.range,
+        }),
+    };
+
+    // A node of a later release takes an empty answer to mean that this one does not know the query.
+    return dispatchQuery<FlowQueries, Name>(question.ask, question, handlers, () => undefined);
+  }
+
+  #report(report: Report | OutputRelease, context: Context, out: ColdEffects): void {
+    if (report.do === 'erase') this.#erasure.handle(report, context, out);
+    else if (report.do === 'expire') this.#expiry.handle(report, context.now, out);
+    else if (report.do === 'release-outputs') this.#work.archive.releaseOutputs(report.through, context.now, out);
+    else this.#runs.report(report, context, out);
+  }
+
+  #loadTransfer(key: string, transfer: Transfer): void {
+    // Fail the load if the code no longer has this agent or contract. The transfer would block its stream forever.
+    if (transfer.is === 'message') this.#work.contractFor(transfer.agent, transfer.type);
+    this.#work.partition!.streams.loadTransfer(key, transfer);
+  }
+
+  /**
+   * Writes the partition's pending changes, and tells the node's shared limits how many handlers are running. When the work on an
+   * input has ended, its unused signals expire. If another partition (the `heir`) has a dead letter of that input, they go there
+   * instead, for the retry.
+   */
+  #flushPartition(now: Millis, out: ColdEffects): void {
+    const { partition, items, waits, lines, recovery } = this.#work;
+    if (partition === undefined) return;
+    const hasDeadLetter = (id: string): boolean => recovery.retained.hasDeadLetterFor(id);
+    for (const [id, heir] of partition.spans.flush((one) => items.hasCausedBy(one), hasDeadLetter, out)) {
+      if (heir === undefined) {
+        waits.expire(id, now, out);
+      } else {
+        for (const { name, data } of waits.takeAll(id, out)) {
+          partition.streams.send(heir, { is: 'signal-returned', id, name, data }, out);
+        }
+      }
+    }
+    partition.streams.flush(out);
+    for (const { agent, running } of lines.values()) this.#options.partition!.limits.settle(agent, running, now);
+  }
+
+  #fire(timer: string, context: Context, out: ColdEffects): void {
+    const work = this.#work;
+    const { now } = context;
+    if (timer.startsWith(KEY_TIMER)) return work.keyLimits.grant(timer.slice(KEY_TIMER.length), now, out);
+    if (timer === EXPIRY) return work.archive.sweep(now, out);
+    if (timer === TRIM) return work.archive.trimReleased(now, out);
+    if (timer.startsWith(SPAN_TIMER)) return work.partition!.spans.fire(timer);
+    if (timer === KEY_SWEEP) return work.emittedKeys.startSweep(out);
+    const expiring = timer.startsWith(TTL_TIMER) ? work.items.get(timer.slice(TTL_TIMER.length)) : undefined;
+    if (expiring !== undefined) return void work.deadlines.expireIfOverdue(expiring, context, out);
+    const retried = work.items.get(timer);
+    if (retried?.record.delayed !== undefined) return work.delays.fire(retried, context, out);
+    if (retried !== undefined) return work.requeue(retried);
+    this.#runs.budgets.fire(timer, now, out);
+    const woken = work.waits.fire(timer, now, out);
+    // Reset the loop detection for this input. A cycle of messages that waits for a timer in each round is intentional.
+    const input = woken === null ? undefined : work.followed.get(woken.record.correlation);
+    if (input !== undefined) Object.assign(input, { looped: 0, since: now });
+  }
+
+  /**
+   * Handles the result of a read from the store. A read under an item's key returns its message, for one of three purposes:
+   * - `unsent`: to send it to another partition
+   * - `refusal`: to make it a dead letter
+   * - otherwise, to start its handler
+   */
+  #read(input: RecordsInput, context: Context, out: ColdEffects): void {
+    const work = this.#work;
+    const { key, records } = input;
+    if (key.startsWith(ERASURE_READ)) return this.#erasure.read(input, out);
+    if (key.startsWith(EXPIRE_READ)) return this.#expiry.read(input, context.now, out);
+    if (key.startsWith(RESULT_READ)) return work.requests.read(input, out);
+    if (key.startsWith(RELEASE_READ)) return work.archive.released(records, context.now, out);
+    if (key.startsWith(RECALL_READ)) return work.coldRetained.recall(input, out);
+    if (key.startsWith(KEY_READ)) return work.emittedKeys.check(input, context, out);
+    if (key === KEY_SWEEP) return work.emittedKeys.sweep(input, context.now, out);
+    if (key === EXPIRY) return this.#expireResults(records, context.now, out);
+    if (key === PARENT_READ) {
+      work.coldRetained.learnParents(input);
+      return work.archive.readExpired(out);
+    }
+    const item = work.items.get(key);
+    if (item === undefined) return; // cancelled meanwhile
+    assert(records.length === 1, `the message of ${key} is missing from the store`);
+    item.message = decodeMessageRecord(records[0]!.value);
+    if (work.deadlines.expireIfOverdue(item, context, out)) return;
+    const { refusal, unsent, running } = item.record;
+    if (unsent === true) work.delegate(item, out);
+    else if (refusal !== undefined) work.recovery.failPermanently(item, refusal, context, out);
+    // The read was for starting the handler. Do that only if the item still holds its concurrency slot.
+    else if (!running && work.queueFor(item).isRunning(key)) this.#runs.start(item, context, out);
+  }
+
+  #startCleared(context: Context, out: ColdEffects): void {
+    const work = this.#work;
+    for (const item of work.emittedKeys.cleared.splice(0)) {
+      if (work.items.get(item.key) !== item) continue; // a later transfer of the same batch has cancelled it
+      if (item.record.delayed !== undefined) work.delays.fire(item, context, out);
+      else if (work.queueFor(item).isRunning(item.key)) this.#runs.start(item, context, out);
+    }
+  }
+
+  /** The result of a message that a handler started is kept while that handler, its `parent`, may continue. */
+  #expireResults(records: readonly StoredRecord[], now: Millis, out: ColdEffects): void {
+    const { items, recovery, coldRetained, archive } = this.#work;
+    const isInMemory = (key: string): boolean => (items.get(key) ?? recovery.retained.get(key)) !== undefined;
+    const parents = records.flatMap(({ value }) => (value as { readonly parent?: string }).parent ?? []);
+    if (
+      !coldRetained.knowsParents(
+        parents.filter((key) => !isInMemory(key)),
+        out,
+      )
+    ) {
+      return;
+    }
+    const isTurn = (view: ExpiredView): boolean => this.#expiry.sparesTurn(view, out);
+    archive.deleteExpired(records, now, out, (key) => isInMemory(key) || coldRetained.hasParent(key), isTurn);
+    coldRetained.forgetParents();
+  }
+
+  #receive(envelope: Envelope, context: Context, out: ColdEffects): void {
+    const { type, source } = envelope;
+    const { items, partition } = this.#work;
+    // `LookIntent` changes nothing. It reports the unfinished work, and like any input it is followed by starting handlers.
+    if (type === flow.LookIntent.type) {
+      return out.answer({ open: items.size + (partition?.streams.size ?? 0), gated: this.#runs.gatedSent });
+    }
+    if (type === flow.ApproveIntent.type) return this.#approve(envelope.data as ApprovalDecision, context, out);
+    if (!COMMAND_TYPES.has(type)) return this.#acceptMessage(envelope, context, out);
+    if (source === this.#options.address) return this.#command(envelope, context, out);
+    const action = type === flow.DecideIntent.type ? 'promote or roll back a canary' : `send ${type}`;
+    return out.answer({ refused: `${source} may not ${action}: that requires access to the host's state directory` });
+  }
+
+  #command(envelope: Envelope, context: Context, out: ColdEffects): void {
+    const { type, data } = envelope;
+    const work = this.#work;
+    const by = sendingPerson(envelope, this.#options.address);
+    if (type === flow.ReportIntent.type) {
+      // Only the journals of earlier releases contain this message.
+      for (const report of (data as { readonly requests: readonly Report[] }).requests) this.#runs.report(report, context, out);
+    } else if (type === ChargeIntent.type) {
+      const { entry } = data as Charge;
+      if (entry !== undefined) out.audit({ kind: 'decision', body: entry as Json });
+      out.answer(this.#runs.accounting.charge(data as Charge, context.now, out));
+    } else if (type === flow.SignalIntent.type) {
+      const { id, name, data: value } = data as flow.Signal;
+      const outcome = this.#signal(id, name, value as Json, out);
+      if (outcome === 'taken') {
+        out.audit({ kind: 'decision', body: { message: id, signal: name, ...(by === undefined ? {} : { by }) } });
+      } else {
+        out.releaseKey?.();
+      }
+      out.answer(envelope.idempotencyKey === envelope.id ? outcome : makeReceipt(outcome, name, value as Json));
+    } else if (type === flow.CancelIntent.type) {
+      out.answer(work.cancellation.cancelInput((data as flow.Cancel).id as Id, context, out, by));
+    } else if (type === flow.TransferIntent.type) {
+      const { from, ...batch } = data as TransferBatch & { readonly from: number };
+      out.answer(new Arrivals(work, work.partition!).receive(from, batch, context, out) as unknown as Json);
+    } else if (type === flow.TransferredIntent.type) {
+      const { to, ...receipt } = data as flow.Transferred;
+      work.partition!.streams.acknowledge(to, receipt, out);
+    } else if (type === AdvanceIntent.type) {
+      this.#runs.editions.advance(data as Advance, context.now, out);
+    } else if (type === flow.StopIntent.type) {
+      this.#runs.isStopped = true;
+      if (this.#runs.count > 0) out.put(STOPPED_TABLE, FLOW_ACTOR, true);
+    } else {
+      this.#runs.editions.decide(data as flow.Decide, context.now, out);
+    }
+  }
+
+  #signal(id: string, name: string, data: Json, out: ColdEffects): 'taken' | 'not-open' | 'full' {
+    const { waits, partition } = this.#work;
+    // A callback's signal is never buffered. Other signals are accepted only by the partition that stores the input's signals.
+    if (name.startsWith(CALLBACK_PREFIX)) return waits.deliver(id, name, data, out) ? 'taken' : 'not-open';
+    return partition?.spans.isBranch(id) === true ? 'not-open' : waits.signal(id, name, data, out);
+  }
+
+  #approve(decision: ApprovalDecision, context: Context, out: ColdEffects): void {
+    const work = this.#work;
+    const { agents, held } = work.approvals.decide(decision, out);
+    for (const agent of agents) {
+      const item = work.items.get(`${agent}/${decision.message}`);
+      if (item?.record.wait === 'approval') work.applyApproval(item, held, context, out);
+    }
+  }
+
+  /**
+   * Accepts one of three kinds of message:
+   * - An input. If its own contract is not durable, it is wrapped in a `TakeIntent` or `TakeAnyIntent`.
+   * - A gated message that this actor emitted, and that has passed the policy gate. `subject` names the emitting agent.
+   * - A retried dead letter. `audience` names its agent.
+   *
+   * The sender of an input gets a receipt, `<message id> <checksum of the data>`, by which it recognises a duplicate with
+   * different data.
+   */
+  #acceptMessage(envelope: Envelope, context: Context, out: ColdEffects): void {
+    const work = this.#work;
+    const { address, takes, namesSenders } = this.#options;
+    const { id, time, correlation, causation, approvals, subject } = envelope;
+    const isWrapped = envelope.type === flow.TakeIntent.type || envelope.type === flow.TakeAnyIntent.type;
+    const { type, data } = isWrapped ? (envelope.data as flow.Take) : envelope;
+    const isFromFlowActor = envelope.source.startsWith(`${address}/${FLOW_ACTOR}`);
+    const contract = takes.some((one) => one.type === type) || work.offerers.has(type) ? work.contracts.get(type) : undefined;
+
+    // Index the message under its user now, because the journal keeps an input even if it is rejected below.
+    const { user } = withUser({ data: data as Json, correlation }, contract ?? {});
+    if (user !== undefined && !isFromFlowActor) linkToUser(user, 'message', id, out);
+
+    // Reject a message from outside unless its contract is an input of the flow. Also reject a wrapped gated message, which must
+    // arrive under its own contract to pass the policy gate.
+    if (isWrapped ? contract === undefined || contract.risk === 'gated' : contract === undefined && !isFromFlowActor) {
+      return refuse(
+        `${type} is not an input of this flow${contract === undefined ? '' : ' unless it passes the policy gate'}`,
+        out,
+      );
+    }
+    if (isWrapped && !contract!.check(data)) {
+      return refuse(`${type} violates its contract: ${contract!.explain(data).join('; ')}`, out);
+    }
+
+    // For an input from the flow's own process, `subject` carries the send options. It may instead name the only receiver.
+    const options: InputOptions | undefined =
+      envelope.source === address ? decodeInputOptions(subject) : isFromFlowActor ? ttlFromSession(envelope) : undefined;
+    const to = subject.startsWith(ADDRESSED_PREFIX) ? subject.slice(ADDRESSED_PREFIX.length) : options?.to;
+    const offerers = work.offerers.get(type);
+    if (to !== undefined && offerers?.includes(to) !== true) return refuse(`no agent ${to} offers ${type}`, out);
+    const ambiguity = isFromFlowActor || to !== undefined ? null : findAmbiguity(type, offerers);
+    if (ambiguity !== null) return refuse(ambiguity, out);
+
+    const digest = isFromFlowActor ? null : idempotencyKeyDigest(contract!, envelope);
+    const first = digest === null ? undefined : work.items.withInputKey(digest);
+    const isRead = options?.origin !== undefined && !this.#origins.accept(options.origin, out);
+    // A duplicate: the host has forgotten the idempotency key, but the first message is still open. Reply with its receipt.
+    if (first !== undefined) return out.answer(openReceipt(first));
+    if (isRead) return out.answer(id);
+    // The id that the sender chose (`name`) already belongs to a message of another contract. Reply with a checksum that cannot
+    // match, so that the sender sees a conflict.
+    if (options?.name !== undefined && work.items.forMessage(id).length > 0) return out.answer(`${id} -`);
+
+    if (!isFromFlowActor) work.trackInput(correlation, context.now);
+    if (options?.user !== undefined) traceCall(envelope, namedUser(contract ?? {}, data), out);
+    const person = sendingPerson(envelope, address);
+    if (person !== undefined) out.audit({ kind: 'decision', body: { message: id, sent_by: person } });
+
+    const from = envelope.source === `${address}/${FLOW_ACTOR}` && work.lines.has(subject) ? subject : undefined;
+    const [, retriedAgent] = envelope.audience.split(`/${FLOW_ACTOR}/`);
+    const sender = options?.from ?? (retriedAgent === undefined && namesSenders === true ? from : undefined);
+    const source = sender === undefined ? envelope.source : work.agentAddress(sender);
+    const inherited = {
+      ...unpackTrace(envelope.traceparent),
+      ...(isFromFlowActor ? userFromSession(envelope) : pickUser(options ?? {})),
+      ...(isFromFlowActor || retriedAgent !== undefined ? workIdFromSession(envelope) : pickWorkId(options ?? {})),
+    };
+    const message: FlowMessage = { id, type, data: data as Json, source, time, correlation, causation, approvals, ...inherited };
+
+    if (retriedAgent === undefined) {
+      const receipt = digest === null ? id : makeReceipt(id, type, data as Json);
+      if (!isFromFlowActor) out.answer(receipt); // the host gives a duplicate the same reply, with the id of the first message
+      const inputKey = digest === null ? undefined : `${digest} ${receipt.split(' ')[1]}`;
+      return work.route(message, { from, only: to, resultId: isFromFlowActor ? undefined : id, inputKey, options }, context, out);
+    }
+
+    if (work.lines.has(retriedAgent)) {
+      return work.recovery.retry(retriedAgent, message, retriedResultId(envelope), host.retriedFrom(envelope), context, out);
+    }
+    work.recovery.storeDeadLetter(
+      retriedAgent,
+      message,
+      { reason: 'not-found', detail: `this flow no longer has an agent ${retriedAgent}` },
+      null,
+      context,
+      out,
+    );
+  }
+}
+
+function refuse(refused: string, out: ColdEffects): void {
+  out.answer({ refused });
+  out.releaseKey?.();
+}
+
+/** A short hash of the input's idempotency key, or null if it has none. */
+function idempotencyKeyDigest(contract: Contract, envelope: Envelope): string | null {
+  return envelope.idempotencyKey === envelope.id ? null : keyDigest(messageIdentityKey(contract, envelope));
+}
+
+function keyDigest(identityKey: string): string {
+  return sha256Hex(identityKey).slice(0, 24);
+}
+
+function openReceipt(item: Item | undefined): string | null {
+  return item === undefined ? null : `${item.id} ${item.record.inputKey!.split(' ')[1]}`;
+}
+
+/**
+ * The id under which the result of a retried dead letter is stored. If the dead letter was an input, the retry's idempotency key
+ * is `again <dead letter id> <result id>`.
+ */
+function retriedResultId({ idempotencyKey }: Envelope): Id | undefined {
+  const id = idempotencyKey.split(' ')[2];
+  return id !== undefined && isId(id) ? id : undefined;
+}

@@ -1,0 +1,268 @@
+/**
+ * Applies all spending limits to the operations of handlers: the budgets of the agent and the flow, the allowance under a `perKey`
+ * budget, and `maxCostUsd`. It admits operations, keeps them waiting, and charges what they spend.
+ */
+import { estimateFlag } from '../../../../../core/kernel/cost-estimate.ts';
+import type { Millis } from '../../../../../core/kernel/index.ts';
+import { COMPENSATIONS, type Report } from '../handlers/steps.ts';
+import type { MessageWait, Wait } from '../handlers/waits.ts';
+import type { Item } from '../items.ts';
+import { WHOLE } from '../plan.ts';
+import type { ColdEffects, Effects } from '../tables.ts';
+import { anonymousUser } from '../users.ts';
+import type { Workload } from '../workload.ts';
+import {
+  type Budgets,
+  type Charge,
+  type ChargedSpend,
+  RESERVED_BY_OTHERS,
+  type Spend,
+  type SpendDetails,
+  toAmount,
+  ZERO,
+} from './budgets.ts';
+import { covers, subtractAmount } from './key-budget.ts';
+import { awaitsAllowance } from './key-limits.ts';
+import { Reservations } from './reservations.ts';
+
+/** A reservation from outside a handler has no run that ends it if its node dies. This is longer than any embedding request. */
+const OUTSIDE_RESERVATION_MS_MAX = 300_000;
+
+/** The outcome of a `reserve` request. `shortage` describes a limit that has nothing left, even without its reservations. */
+export interface ReservationState {
+  readonly isReserved: boolean;
+  readonly shortage: string | null;
+}
+
+export class Accounting {
+  readonly reservations: Reservations;
+  readonly #workload: Workload;
+  readonly #budgets: Budgets;
+  /** The reservations that `charge` has made, by id. */
+  readonly #outside = new Map<string, { readonly key: string; readonly expiresAt: Millis }>();
+  /** The time of the actor's last input, for queries. */
+  #now: Millis = 0;
+
+  constructor(workload: Workload, budgets: Budgets) {
+    this.#workload = workload;
+    this.#budgets = budgets;
+    this.reservations = new Reservations(budgets, (key, spend, details, now, out) => {
+      const [agent = '', message = ''] = key.split('/');
+      out.audit({ kind: 'decision', body: { agent, message, estimated_usage: { ...spend } } });
+      this.spend(key, { spend: { ...spend, isEstimate: true }, details }, now, out);
+    });
+  }
+
+  /** Reserves for an operation, or else pauses or fails it. */
+  admit(item: Item, report: Extract<Report, { do: 'admit' }>, now: Millis, out: ColdEffects): void {
+    const work = this.#workload;
+    const { at, reserve, ceiling, pending } = report;
+    if (this.#refuseOverCost(item, report, out)) return;
+    if (work.keyLimits.admit(item, at, reserve) && this.#tryHold(item, report, now, out)) {
+      if (pending !== undefined) {
+        this.reservations.store(item.key, { ...pending, slot: at, amount: reserve ?? ceiling ?? {} }, out);
+      }
+      return;
+    }
+
+    this.release(item, at, out);
+    if (report.isOptional === true) {
+      const message = `"${report.name}" was skipped, because its budget has no room`;
+      return work.endOperation(item, report, { error: { kind: 'failed', reason: 'over-budget', message } }, out);
+    }
+    work.event(item, 'paused', { detail: 'it waits for room in its budget', step: report.name }, out);
+    work.waits.awaitBudget(item, report, out);
+  }
+
+  /** An allowance and `maxCostUsd` do not delay such a call, because neither grows while its step runs. */
+  reserveInStep(
+    item: Item,
+    { ceiling, pending, isIncurred }: Extract<Report, { do: 'reserve' }>,
+    now: Millis,
+    out: Effects,
+  ): void {
+    item.hasWaitingCall = isIncurred !== true && !this.#budgets.hasRoom(item.record.agent, now, out);
+    if (item.hasWaitingCall) return;
+    this.#budgets.holdForCall(item.key, pending.id, ceiling, out);
+    this.reservations.store(item.key, { ...pending, slot: pending.id, amount: ceiling }, out);
+  }
+
+  /**
+   * Applies a charge from outside a handler, and returns the reply. A reservation waits only for those of the same key, because a
+   * step that holds one of its own may be waiting for this call.
+   */
+  charge({ key, spend, details, reservation: id, estimate }: Charge, now: Millis, out: Effects): string | null {
+    const shortage = this.findShortage(key, spend ?? {}, now);
+    if (id === undefined || estimate === undefined) {
+      if (spend !== undefined) {
+        this.report({ do: 'spend', key, run: 0, spend, ...(details && { details }), ...(id && { attemptId: id }) }, now, out);
+      }
+      if (id === undefined) return shortage;
+      this.#outside.delete(id);
+      this.reservations.settle(key, id, false, now, out);
+      return shortage;
+    }
+
+    if (shortage !== null) return shortage;
+    const { tokens, nanoUsd } = this.#budgets.reservedBy(key);
+    if (this.findShortage(key, { tokens: tokens + 1, usd: (nanoUsd + 1) / 1e9 }, now) !== null) return RESERVED_BY_OTHERS;
+    const { ceiling, ...cost } = estimate;
+    this.#outside.set(id, { key, expiresAt: now + OUTSIDE_RESERVATION_MS_MAX });
+    this.#budgets.holdForCall(key, id, ceiling, out);
+    this.reservations.store(key, { ...cost, id, slot: id, amount: ceiling }, out);
+    return null;
+  }
+
+  /** Call after each input. Wakes the handlers whose operations fit into their budgets now. */
+  admitWaiting(now: Millis, out: ColdEffects): void {
+    const { lines, waits, items } = this.#workload;
+    this.#now = now;
+    this.reservations.chargeOrphans(now, out);
+    for (const [id, { key, expiresAt }] of this.#outside) {
+      if (expiresAt <= now && this.#outside.delete(id)) this.reservations.settle(key, id, true, now, out);
+    }
+    if (!this.#budgets.takeChange()) return;
+    for (const agent of lines.keys()) {
+      if (this.#budgets.isPaused(agent, now, out)) continue;
+      let hasRoom = true;
+      const admit = (key: string, { at, reserve, ceiling }: Wait): boolean => {
+        if (ceiling !== undefined && !(hasRoom &&= this.#budgets.hasRoom(agent, now, out))) return false;
+        const item = items.get(key)!;
+        if (awaitsAllowance(item)) return false;
+        if (ceiling === undefined) return this.#budgets.admit(agent, key, at, reserve, now, out);
+        if (this.#awaitsOwnCalls(item)) return false;
+        this.#budgets.holdForCall(key, at, ceiling, out, now);
+        return true;
+      };
+      waits.admitWaiting(agent, admit, out);
+    }
+  }
+
+  release(item: Item, at: number, out: Effects): void {
+    this.#budgets.release(item.key, at, out);
+    item.reserved?.delete(at);
+  }
+
+  endRun(item: Item, now: Millis, out: Effects): void {
+    if (item.hasWaitingCall === true) item.hasWaitingCall = false;
+    this.reservations.chargeAll(item.key, now, out);
+    this.#budgets.release(item.key, undefined, out);
+  }
+
+  /** Charges what a run reports, less an estimate that was charged for the same attempt. */
+  report({ key, spend: reported, details, attemptId }: Extract<Report, { do: 'spend' }>, now: Millis, out: Effects): void {
+    const spend = attemptId === undefined ? reported : this.reservations.report(key, attemptId, reported, out);
+    const rest =
+      spend === reported ? details : { ...details, unpricedTokens: Math.min(details?.unpricedTokens ?? 0, spend.tokens ?? 0) };
+    this.spend(key, { spend, details: rest }, now, out);
+  }
+
+  /** Charges every account of the item, which need not exist. */
+  spend(
+    key: string,
+    { spend, details }: { readonly spend: ChargedSpend; readonly details?: SpendDetails | undefined },
+    now: Millis,
+    out: Effects,
+  ): void {
+    const agent = key.slice(0, key.indexOf('/'));
+    const item = this.#workload.items.get(key);
+    // An anonymous user stands for a single input. The journals of earlier releases have no `details`, and must replay unchanged.
+    const { user, correlation = '' } = item?.record ?? {};
+    if (details !== undefined) {
+      this.#workload.spending.add(agent, user === anonymousUser(correlation) ? undefined : user, spend, details, now, out);
+    }
+    this.#workload.series.advance(agent, now, out);
+    this.#budgets.spend(agent, spend, now, out);
+    if (item === undefined) return;
+    const { tokens = 0, usd = 0 } = spend;
+    this.#workload.keyLimits.spend(item, spend, now, out);
+    if (this.#workload.queueFor(item).agent.maxCostUsd !== undefined) {
+      item.record.spentUsd = Math.round(((item.record.spentUsd ?? 0) + usd) * 1e9) / 1e9;
+    }
+    const before = item.record.usage ?? { tokens: 0, usd: 0 };
+    item.record.usage = {
+      tokens: before.tokens + tokens,
+      usd: Math.round((before.usd + usd) * 1e9) / 1e9,
+      ...estimateFlag([item.record.usage, spend]),
+    };
+    this.#workload.items.save(item);
+  }
+
+  /**
+   * Restores the budget reservations of the item's open calls. Reservations end with a run, but the members
+   * of a mesh keep spending while the handler is suspended.
+   */
+  reserveForCalls(item: Item, out: Effects): void {
+    for (const { record } of this.#workload.calls.openCallees(item.key)) {
+      const { at, reserve } = record.caller!;
+      if (reserve === undefined) continue;
+      this.#budgets.hold(item.key, at, reserve, out);
+      if (item.record.allowance !== undefined) (item.reserved ??= new Map()).set(at, toAmount(reserve));
+    }
+  }
+
+  /**
+   * Describes the first spending limit of the item that has nothing left, or less than `wanted`. Returns null if there is none.
+   */
+  findShortage(key: string, wanted: Spend, now: Millis): string | null {
+    const agent = key.slice(0, key.indexOf('/'));
+    const accountName = this.#budgets.findExhaustedAccount(agent, wanted, now);
+    if (accountName !== undefined) return `the budget of the ${accountName === WHOLE ? 'fleet' : `agent ${agent}`} is exhausted`;
+    const { allowance, spentUsd = 0 } = this.#workload.items.get(key)?.record ?? {};
+    if (allowance !== undefined && !covers(allowance, toAmount(wanted))) {
+      return `the budget of this key of the agent ${agent} is exhausted`;
+    }
+    const left = toAmount({ tokens: Infinity, usd: (this.#workload.lines.get(agent)?.agent.maxCostUsd ?? Infinity) - spentUsd });
+    return covers(left, toAmount(wanted)) ? null : `the maxCostUsd of the agent ${agent} is exhausted`;
+  }
+
+  describeReservation(key: string, id: string): ReservationState {
+    return { isReserved: this.reservations.has(key, id), shortage: this.findShortage(key, {}, this.#now) };
+  }
+
+  /** Adds to the item's waits that it cannot start or continue because of a budget, and when that budget renews. */
+  describeWaits({ record, hasWaitingCall }: Item, waits: readonly MessageWait[], isQueued: boolean): readonly MessageWait[] {
+    const pausing = this.#budgets.findPausing(record.agent, this.#now);
+    const renewsAt = Math.max(...pausing.map(({ resumesAt }) => resumesAt ?? Infinity));
+    const until = Number.isFinite(renewsAt) ? renewsAt : null;
+    if (hasWaitingCall === true || (isQueued && pausing.length > 0)) return [...waits, { kind: 'budget', name: '', until }];
+    return waits.map((wait) => (wait.kind === 'budget' ? { ...wait, until } : wait));
+  }
+
+  #tryHold(item: Item, { at, reserve, ceiling }: Extract<Report, { do: 'admit' }>, now: Millis, out: Effects): boolean {
+    const { agent } = item.record;
+    if (ceiling === undefined) return this.#budgets.admit(agent, item.key, at, reserve, now, out);
+    // A call that has waited holds its earlier estimate.
+    this.#budgets.release(item.key, at, out);
+    if (this.#awaitsOwnCalls(item) || !this.#budgets.hasRoom(agent, now, out)) return false;
+    this.#budgets.holdForCall(item.key, at, ceiling, out);
+    return true;
+  }
+
+  /** Whether the item's other calls have reserved all that is left of its allowance or its `maxCostUsd`. */
+  #awaitsOwnCalls(item: Item): boolean {
+    const { allowance, spentUsd = 0 } = item.record;
+    const { maxCostUsd = Infinity } = this.#workload.queueFor(item).agent;
+    if (allowance === undefined && maxCostUsd === Infinity) return false;
+    const reserved = this.#budgets.reservedBy(item.key);
+    if (reserved.tokens + reserved.nanoUsd === 0) return false;
+    const limits = [allowance, toAmount({ tokens: Infinity, usd: maxCostUsd - spentUsd })];
+    return limits.some((left) => left !== undefined && !covers(subtractAmount(left, reserved), ZERO));
+  }
+
+  /**
+   * Fails an operation that does not fit under the agent's `maxCostUsd`, and returns whether it did. Unlike a budget, that limit
+   * never renews, so waiting would not help. Compensations, whose positions start at `COMPENSATIONS`, always run.
+   */
+  #refuseOverCost(item: Item, report: Extract<Report, { do: 'admit' }>, out: ColdEffects): boolean {
+    const { name, maxCostUsd } = this.#workload.queueFor(item).agent;
+    if (maxCostUsd === undefined || report.at >= COMPENSATIONS) return false;
+    const spent = item.record.spentUsd ?? 0;
+    const wanted = report.reserve?.usd ?? 0;
+    if (this.#budgets.fitsUnder(maxCostUsd - spent, item.key, report.at, wanted)) return false;
+    const message = `"${report.name}" does not fit under the maxCostUsd of ${name}, $${maxCostUsd}: $${spent} is spent, and it reserves $${wanted}`;
+    this.release(item, report.at, out);
+    this.#workload.endOperation(item, report, { error: { kind: 'failed', reason: 'over-budget', message } }, out);
+    return true;
+  }
+}

@@ -1,0 +1,97 @@
+/**
+ * Stores the state of each agent and ordering key in the flow actor. A state is a list of parts on disk: a snapshot followed by
+ * patches, so that a growing state is not rewritten with every message. The handler's side (`state-text.ts`) reads and computes
+ * the parts, and the actor only stores them.
+ *
+ * The owner of a state is `<agent>/<lane>`, where the lane is the ordering key as canonical JSON.
+ */
+import { type Json, sha256Hex } from '../../../../core/kernel/index.ts';
+import type { TableOf } from '../../../../core/ports/index.ts';
+import type { Effects } from './tables.ts';
+
+export const STATE_TABLE: TableOf<'state', StatePart> = 'state';
+/** The table of the agents that have ever stored state. Other agents skip the read for each message. */
+export const STATEFUL_TABLE = 'stateful';
+/** With `idleStateMs`: by a hash of a state's owner, the time at which its last message ended. */
+export const STATE_USE_TABLE: TableOf<'state-use', number> = 'state-use';
+
+/** The maximum number of parts of one state. All of them are read for each message. */
+export const PARTS_MAX = 64;
+
+export type StatePart =
+  /** A snapshot that was migrated from record version 1. */
+  | { readonly value: Json }
+  | {
+      /** The JSON text of a snapshot, or the text that a patch inserts, as a stored payload. */
+      readonly text: Json;
+      /** A patch keeps this many characters from the start and from the end of the text before it. */
+      readonly head?: number;
+      readonly tail?: number;
+      /**
+       * A patch may also keep the range from `from` up to `to` of the previous text. That range is inserted into `text` at the
+       * offset `at`.
+       */
+      readonly middle?: { readonly from: number; readonly to: number; readonly at: number };
+    };
+
+/** Writes `part` at `index` and deletes the parts after it. Without a part it deletes all. */
+export interface StateChange {
+  readonly index: number;
+  readonly part?: StatePart;
+}
+
+const LANE_CHARS_MAX = 512; // PostgreSQL indexes keys of at most 2,704 bytes
+
+/**
+ * The `owner` under which the state of an agent and a lane is stored. A long lane is hashed. Version 2 of the record format did
+ * not hash it, so `former` is the owner under which such a state may still be stored.
+ */
+export function stateOwner(agent: string, lane: string): { readonly owner: string; readonly former?: string } {
+  const plain = `${agent}/${lane}`;
+  return lane.length <= LANE_CHARS_MAX ? { owner: plain } : { owner: `${agent}/#${sha256Hex(lane)}`, former: plain };
+}
+
+/**
+ * The common prefix of the keys of a state's parts. A line break ends the owner unambiguously, because canonical JSON contains
+ * none.
+ */
+export function statePrefix(owner: string): string {
+  return `${owner}\n`;
+}
+
+export function stateKey(owner: string, index: number): string {
+  return statePrefix(owner) + String(index).padStart(3, '0');
+}
+
+export class States {
+  readonly #stateful = new Set<string>();
+
+  load(agent: string): void {
+    this.#stateful.add(agent);
+  }
+
+  /** Moves a state from the table `memory`, where version 1 of the record format stored it, to `STATE_TABLE`. */
+  migrate(owner: string, value: Json, out: Effects): void {
+    out.put('memory', owner, null);
+    this.change(owner, { index: 0, part: { value } }, 0, out);
+  }
+
+  isUsedBy(agent: string): boolean {
+    return this.#stateful.has(agent);
+  }
+
+  /** Deletes the parts of a state that has moved. */
+  delete(owner: string, count: number, out: Effects): void {
+    for (let index = 0; index < count; index++) out.put(STATE_TABLE, stateKey(owner, index), null);
+  }
+
+  /** Applies a change to a state that currently has `count` parts. */
+  change(owner: string, { index, part }: StateChange, count: number, out: Effects): void {
+    out.put(STATE_TABLE, stateKey(owner, index), part ?? null);
+    for (let stale = index + 1; stale < count; stale++) out.put(STATE_TABLE, stateKey(owner, stale), null);
+    const agent = owner.slice(0, owner.indexOf('/'));
+    if (this.#stateful.has(agent)) return;
+    this.#stateful.add(agent);
+    out.put(STATEFUL_TABLE, agent, true);
+  }
+}

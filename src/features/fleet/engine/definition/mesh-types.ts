@@ -1,0 +1,189 @@
+/**
+ * The options and results of a mesh's operations, which a handler's context shares with `FleetMesh`. In an action, many members
+ * (acting agents) prepare, and then commit together at a target time if a quorum is prepared. A cascade is a series of actions,
+ * and a gather collects answers from many agents.
+ */
+import type { GatherOptions } from '../../../../platform/gather-types.ts';
+
+/** Selects among the members that handle a contract. Default: all of them. */
+export interface MemberSelector {
+  /**
+   * Only the members with these names. The name of an agent selects all its instances. `act` also accepts the names of sectors
+   * and clusters.
+   */
+  readonly members?: readonly string[];
+  /** Only members with all of these labels. A member has its own labels and those of its node. */
+  readonly labels?: Readonly<Record<string, string>>;
+}
+
+/** The options of `FleetMesh.act`. */
+export interface ActOptions extends MemberSelector {
+  /** The target time, as a date or in milliseconds since the epoch. The members prepare at once. Default: as soon as they are predicted to be ready. */
+  readonly at?: Date | number;
+  /** The share of the invited members that must be prepared, above 0 and at most 1. Default: 1. */
+  readonly quorum?: number;
+  /** Counts every selected enrolled member as invited, so that the action aborts if one is away or quarantined. Default: false. */
+  readonly requireAll?: boolean;
+  /**
+   * Keeps a committed action as the contract's current value. A selected member gets it whenever it joins, also if it had it before,
+   * so its `commit` must be idempotent. Default: false.
+   */
+  readonly keep?: boolean;
+  /** A commit is inside the window if it is at most this many milliseconds from the target time. Default: 50. */
+  readonly windowMs?: number;
+  /**
+   * The time limit of each member's `commit` and, if `at` is not set, of its `prepare`, in milliseconds. Default: the predicted
+   * time plus one minute.
+   */
+  readonly timeoutMs?: number;
+  /** The time that is allowed for stalls between the decision and the target time, in milliseconds. Default: 100. */
+  readonly marginMs?: number;
+  /**
+   * In a cluster of nodes, invites only the members on one node, so that no coordination across nodes is needed. That is the
+   * current node or, for a remote client, the node that receives the request. Default: false.
+   */
+  readonly local?: boolean;
+  /**
+   * From 0 (background) to 3 (critical). An action with a priority obeys the mesh's circuit breakers and degraded modes. A
+   * degraded mode restricts actions while many members are unhealthy. Default: the action ignores both.
+   */
+  readonly priority?: 0 | 1 | 2 | 3;
+  /**
+   * The person who confirmed the action. A severely degraded mesh requires a confirmation. The name is recorded with the
+   * decision, but is not verified.
+   */
+  readonly approvedBy?: string;
+  /** With `exceptions`, the result lists only the members that did not follow the decision in time. Default: `all`. */
+  readonly outcomes?: 'all' | 'exceptions';
+  /** A repeated key returns the result of the first operation, and nothing runs again. */
+  readonly idempotencyKey?: string;
+  /** Aborts the operation if it has not been decided yet, and rejects the call with the signal's reason. */
+  readonly signal?: AbortSignal;
+}
+
+/** How an operation ended. */
+export interface ActResult {
+  /** The id of the operation, which its members get as their idempotency key. */
+  readonly id: string;
+  /** The type of the contract. */
+  readonly type: string;
+  /** `commit` if a quorum was prepared in time. */
+  readonly decision: 'commit' | 'abort';
+  /** The reason for the decision. */
+  readonly reason: string;
+  /** The target time in milliseconds since the epoch. Null if the operation was aborted before it had one. */
+  readonly at: number | null;
+  /** The allowed distance of a commit from the target time, in either direction, in milliseconds. */
+  readonly windowMs: number;
+  /** How many members ended in each way. */
+  readonly counts: ActCounts;
+  /**
+   * The nodes that did not answer the invitation, or did not report their outcomes. The members of a node that did not report
+   * count as `unknown`, and are not listed in `members`.
+   */
+  readonly unreachable: readonly string[];
+  /**
+   * The selected enrolled members that were not connected, ordered by name. Absent for a `local` action in a cluster, and in a
+   * result from version 0.4.0.
+   */
+  readonly away?: readonly string[];
+  /** With `keep`, whether the action became the current value. */
+  readonly kept?: boolean;
+  /** The outcome of each invited member, ordered by name. */
+  readonly members: readonly MemberOutcome[];
+}
+
+/** `committed`, `aborted`, `missed`, `failed` and `unknown` add up to `invited`. */
+export interface ActCounts {
+  /** The members that were asked to prepare. */
+  readonly invited: number;
+  /** Those whose `prepare` is known to have succeeded. */
+  readonly prepared: number;
+  /** Those whose `commit` succeeded. */
+  readonly committed: number;
+  /** The committed members whose `commit` was called within `windowMs` of the target time. */
+  readonly insideWindow: number;
+  /** The members in `insideWindow` whose clock error is too large to prove that they were inside the window. */
+  readonly uncertain: number;
+  /** Those that were told to abort, were stopped by a halt or a policy, or left. */
+  readonly aborted: number;
+  /** Those that were not prepared, or did not have the decision, at the target time. */
+  readonly missed: number;
+  /** Those whose `prepare` or `commit` threw. */
+  readonly failed: number;
+  /** Those whose report was lost, or whose `commit` did not return. They may have committed. */
+  readonly unknown: number;
+  /** The members that matched, but were not invited because they are quarantined or behind a circuit breaker. */
+  readonly quarantined: number;
+}
+
+/** What one member did in an operation. */
+export interface MemberOutcome {
+  /** The member's name. */
+  readonly name: string;
+  /** Its node. Null in an embedded fleet, and for a requested name that no member has. */
+  readonly node: string | null;
+  /** As in `ActCounts`. */
+  readonly outcome: 'committed' | 'aborted' | 'missed' | 'failed' | 'unknown';
+  /** How many milliseconds after the target time its `commit` was called, on its own clock. */
+  readonly lateMs?: number;
+  /** The largest possible error of `lateMs`. */
+  readonly clockBoundMs?: number;
+  /** How many milliseconds its `prepare` took, if it succeeded. */
+  readonly prepareMs?: number;
+  /** The type of the conflict that it reported with `ctx.conflict`. */
+  readonly conflict?: 'CONTEXT_DIVERGENCE' | 'DATA_CONTRADICTION' | 'TEMPORAL_PARADOX' | 'CAPABILITY_MISMATCH' | 'HASH_MISMATCH';
+  /** Why it did not commit. */
+  readonly reason?: string;
+}
+
+/**
+ * The options of a cascade. The options of an action apply to each phase. `quorum` and `windowMs` override the values that the
+ * strategy would use.
+ */
+export interface CascadeOptions extends Omit<ActOptions, 'at' | 'local' | 'outcomes'> {
+  /**
+   * The order of the phases. Default: `wave`.
+   * - `wave`: first one cluster lead of each sector, then the other leads, then all other members. It stops at a phase that
+   * misses its quorum.
+   * - `parallel`: all members at once.
+   * - `priority-first`: one phase for each impedance class (members that need a similar lead time). It continues after a missed
+   * quorum.
+   */
+  readonly strategy?: 'wave' | 'parallel' | 'priority-first';
+}
+
+/** One action of a cascade. */
+export interface CascadePhase {
+  /** The group of members that it was for, such as `sectors` or `class D`. */
+  readonly name: string;
+  /** Whether a quorum of its members committed. */
+  readonly reached: boolean;
+  /** The outcome of the phase's action, for each of its members. */
+  readonly result: ActResult;
+}
+
+/** How a cascade ended. */
+export interface CascadeResult {
+  /** Whether the cascade had members, every phase reached its quorum, and no member was skipped. */
+  readonly completed: boolean;
+  /** The phases that had members and ran, in order. */
+  readonly phases: readonly CascadePhase[];
+  /** The names of the selected members that took part in no phase, for example because a wave stopped early. */
+  readonly skipped: readonly string[];
+  /** The selected enrolled members that took part in no phase, because they were not connected. Version 0.4.0 omits it. */
+  readonly away?: readonly string[];
+  /** With `keep`, whether the action became the current value. Its last phase does that, if all others reached their quorums. */
+  readonly kept?: boolean;
+  /** Which budget kept the next phase from starting, if any did. */
+  readonly overBudget?: string;
+}
+
+/** The options of `ctx.gather`. They are stored, so none is a function. */
+export interface HandlerGatherOptions extends Omit<GatherOptions, 'agreeOn' | 'signal'> {
+  /**
+   * The name of a field on which the answers must agree: only answers with the same value in it count towards the same quorum.
+   * `.` compares whole answers.
+   */
+  readonly agreeOn?: string;
+}

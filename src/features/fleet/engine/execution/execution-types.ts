@@ -1,0 +1,103 @@
+/**
+ * The types that `Execution` (`execution.ts`), which replays one run of a handler against its step log, shares with the code that
+ * implements the handler's operations: steps, sleeps, signal waits and calls.
+ */
+import type { Json } from '../../../../core/kernel/index.ts';
+import type { Ending, LoggedOperation, Operation, EndedEntry, StepEntry, StepRequest, Suspended } from '../core/index.ts';
+import type { MapItem } from '../operations/map-items.ts';
+
+/** Starts a timer that does not count against the handler's time limit, and returns a function that cancels it. */
+export type Pause = (ms: number, callback: () => void) => () => void;
+
+/** The connection between a run and the flow actor. */
+export interface StepLink {
+  /**
+   * Resolves once the request is durable, and the log entries that it caused have been received. `chars` is its approximate size.
+   */
+  request(request: StepRequest, chars: number): Promise<void>;
+  /** Returns false once the actor has been reloaded, or another process may have taken it over. */
+  readonly isHeld?: (() => boolean) | undefined;
+  /** Calls back once the pending microtasks have run. */
+  defer(callback: () => void): void;
+  /** Passes each entry of the log to `receive`, in order. Resolves when the stored ones have been passed. */
+  follow(receive: (entry: StepEntry) => void): Promise<void> | null;
+}
+
+/** How a run ended. `lost` means that its requests could not be stored. */
+export type RunEnd =
+  | { readonly is: 'returned'; readonly value: unknown }
+  /**
+   * `failed` is the step or call whose failure the handler did not catch. `isMismatch`: the handler does not match the step log.
+   */
+  | { readonly is: 'threw'; readonly error: unknown; readonly failed?: EndedEntry | undefined; readonly isMismatch?: true }
+  | { readonly is: 'lost'; readonly error: unknown }
+  | { readonly is: 'suspended'; readonly outcome: Omit<Suspended, 'spends'> };
+
+export interface ExecutionOptions {
+  /** Identifies the handler: the same object for all runs of an agent. */
+  readonly handler: object;
+  readonly canSuspend: boolean;
+  /**
+   * Whether the message first ran under version 3 or later of the record format, in which the idempotency key of a step derives
+   * from its name.
+   */
+  readonly isNamed: boolean;
+  readonly hasToolKeys: boolean;
+  readonly idempotencyKey: string;
+  readonly pause: Pause;
+  /** Compares an operation with its stored form. See `replay-check.ts`. */
+  readonly replayCheck: { check(started: StartedOperation, logged: LoggedOperation | undefined, subject: unknown): Error | null };
+  /** Called when a result or a pause has arrived, and when a stored result is replayed. */
+  readonly onProgress: () => void;
+}
+
+/**
+ * Converts the stored ending (result or error) of an operation into the value that the handler receives. `parts` are the results
+ * of a `callAll`. The function may throw, or return a promise. What it throws reaches the handler only if the ending itself is an
+ * error.
+ */
+export type DecodeEnding = (ending: Ending, parts: readonly Json[]) => unknown;
+
+/** Starts an operation. `logged` is what the step log has from an earlier start of it. */
+export type BeginOperation = (operation: Operation, logged: LoggedOperation | undefined) => Promise<void>;
+
+/**
+ * An operation that the handler has started in this run. `isUncertain` means that only its name distinguishes it from parallel
+ * operations.
+ */
+export interface StartedOperation extends Operation {
+  readonly begin: BeginOperation;
+  readonly decode: DecodeEnding;
+  readonly resolve: (value: unknown) => void;
+  readonly reject: (error: unknown) => void;
+  /** A `dormant` signal wait has lost a `Promise.race` and given its signal back. It starts again if it is awaited again. */
+  state: 'open' | 'dormant' | 'ended' | 'abandoned';
+  /** The item of a `ctx.map` that has started it. */
+  readonly owner: MapItem | undefined;
+  /** How it ended, and the number of results that the handler had received before. */
+  ending?: Ending;
+  deliveredAt?: number;
+  /** Set once it has been passed to `ctx.race`. */
+  isRaced?: true;
+  /** The promise that the handler got, if that wraps `promise`. */
+  wrapper?: Promise<unknown>;
+  /** Aborts a step that has lost a race. It exists only if the step has read its signal. */
+  controller?: AbortController;
+  /** Whether an earlier run has started it, and this run has not checked yet for a parallel operation of its name. */
+  wasStarted: boolean;
+  /** Set if another operation of its name is open, and neither has a known branch. */
+  isParallel?: true;
+  /** The number of results that the handler had received when it first awaited this operation. */
+  awaitedAt?: number;
+  readonly promise: Promise<unknown>;
+  /** The hashes of the values that it uses, if they are to be stored before it starts. */
+  inputs?: readonly string[] | undefined;
+  dataHash?: string;
+  isUncertain: boolean;
+  /** Whether an earlier run has stored its result. */
+  readonly isStored: boolean;
+  /** The stretch of handler code that started it. See `OperationOrder`. */
+  readonly turn: number;
+  /** Set if the flow actor carries it out, so that it takes effect even if the handler does not await it. */
+  isRequest?: true;
+}

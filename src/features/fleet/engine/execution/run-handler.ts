@@ -1,0 +1,668 @@
+/**
+ * Runs a handler once: loads its input and state, builds its context (`ctx`), and turns what it did into the activity's outcome.
+ *
+ * `Execution` replays the stored steps and suspends the run when the handler can only wait. `Operations` implements steps, waits
+ * and calls, and `Publisher` implements streaming. `says` and `said` are the output contracts and the emitted messages. `say`,
+ * `memory` and `remember` are older names of `emit`, `state` and `setState`.
+ *
+ * Some runs are special:
+ * - `flow` is undefined: there is no host, as in a replay or a fuzz test. Steps without a stored result run only if `io.dry` is
+ * set.
+ * - `payload.compensating`: the run only undoes finished steps, with the functions that `ctx.onAbort` registered.
+ * - `io.isCheck`: the run only tests whether the handler's code still matches the stored steps.
+ */
+import { randomBytes } from 'node:crypto';
+import {
+  canonicalJson,
+  checkArgument,
+  copyJson,
+  CancelledError,
+  InvalidDataError,
+  InvalidOptionError,
+  is,
+  type Json,
+  errorMessage,
+  sha256Hex,
+  SkeinError,
+} from '../../../../core/kernel/index.ts';
+import { aContract, type Contract } from '../../../../core/protocol/index.ts';
+import { ActivityError, InterruptedError } from '../../../../runtime/embedded/activity.ts';
+import { CALLBACK_STEP, parseCallbackToken } from '../client/callbacks.ts';
+import { findRethrown, type RethrownFailure } from './caught-failures.ts';
+import type { AgentContext, AgentRuntime, Callback, SignalOptions } from '../definition/context.ts';
+import {
+  type AgentPayload,
+  type Budget,
+  type Emitted,
+  COMPENSATIONS,
+  EMITTED,
+  errorInfo,
+  type Failure,
+  findUndeclared,
+  type FlowAgent,
+  type RunOutcome,
+  type Completed,
+} from '../core/index.ts';
+import type { Pause } from './execution-types.ts';
+import type { RunEnd, StepLink } from './execution-types.ts';
+import { Execution } from './execution.ts';
+import { asFinal, isFinal, showsOutage, storedError } from '../failures.ts';
+import { currentBranch } from '../inference.ts';
+import { bindToItem, type MapItem, placeInTool } from '../operations/map-items.ts';
+import { MessageOperations } from '../operations/message-operations.ts';
+import { type Meter, meters } from '../operations/meter.ts';
+import { offlineLink } from '../testing/offline.ts';
+import { deterministicHex, Operations, splitIntoParts } from '../operations/operations.ts';
+import { acceptPayload, staysInline, storePayload } from '../storage/payloads.ts';
+import { beforeReturn, inputPreparers } from './run-hooks.ts';
+import { contextItems, executions } from './run-log.ts';
+import { Publisher } from '../streams/publisher.ts';
+import { trackWrappedCalls } from '../operations/race.ts';
+import { ReplayCheck } from './replay-check.ts';
+import { RunCleanup } from './run-cleanup.ts';
+import { RunEnvironment } from './run-environment.ts';
+import type { FlowServices, RunIo, SuspendedRun } from './run-services.ts';
+import { withSignal } from './run-signal.ts';
+import { readStoredInput } from './stored-input.ts';
+import { acceptEmitOptions, type EmitOptions } from '../client/send-options.ts';
+import { transactionStep } from '../transactions/transaction-step.ts';
+import { NO_STATE, readState, stateChange, type StoredState } from '../storage/state-text.ts';
+import { acceptSpend } from '../definition/usage.ts';
+import { observeSdks } from '../spending/observe-sdks.ts';
+import { RunSpending } from '../spending/run-spending.ts';
+import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
+import { describeLeftovers, guardMethod } from './unawaited.ts';
+import { decodeValue, encodeValue } from '../storage/values.ts';
+import { hasThreads } from '../core/threads.ts';
+import { runThreads } from '../storage/thread-queries.ts';
+import { CausedWork, type WorkContract, workKey } from './work-ids.ts';
+
+/** How many step names of a run are listed in the ledger. */
+const AUDITED_STEPS_MAX = 100;
+// A suspended handler stays in memory once its step log has this many entries; a shorter log is cheap to replay.
+const KEEP_IN_MEMORY_ENTRIES_MIN = 32;
+// Up to this many emitted messages always fit into an outcome. If there are more, those that do not fit are staged: sent to the
+// actor ahead of the outcome.
+const UNSTAGED_MAX = 2;
+
+export type AnyHandler = (data: never, ctx: never) => unknown;
+
+interface Definition {
+  readonly plan: FlowAgent;
+  readonly handler: AnyHandler;
+  readonly initialState: Json;
+}
+
+/** Runs a handler, or continues one that is suspended in memory. Rejects with an `ActivityError`. */
+export async function runHandler(agent: Definition, payload: AgentPayload, io: RunIo, flow?: FlowServices): Promise<RunOutcome> {
+  const closers: (() => Promise<void>)[] = [];
+  try {
+    const runtime = flow?.runtime ?? createAgentRuntime(agent.plan, (close) => void closers.push(close));
+    return await (flow?.suspended?.resume(payload, io, flow) ?? new HandlerRun(agent, payload, io, flow).run(runtime));
+  } catch (error) {
+    throw toActivityError({ is: 'threw', error });
+  } finally {
+    if (closers.length > 0) await Promise.allSettled(closers.map(async (close) => await close()));
+  }
+}
+
+export function createAgentRuntime(
+  { name, says, offers = [], budget, perKey, maxCostUsd }: FlowAgent,
+  onClose: AgentRuntime['onClose'],
+  flowBudget?: Budget,
+): AgentRuntime {
+  return {
+    name,
+    outputs: says,
+    offers,
+    hasDollarBudget: (maxCostUsd ?? budget?.usd ?? perKey?.budget?.usd ?? flowBudget?.usd) !== undefined,
+    onClose,
+  };
+}
+
+/**
+ * Converts what a run threw into an `ActivityError`. If a step has used up its own attempts, the handler is not retried either.
+ */
+function toActivityError({ error, failed, isMismatch }: Extract<RunEnd, { is: 'threw' }>, rethrown?: RethrownFailure): unknown {
+  try {
+    if (error instanceof ActivityError) return error;
+  } catch {
+    // `instanceof` throws for a revoked proxy.
+  }
+
+  const stored = storedError(error);
+  const retryAfterMs = stored.retryAfterMs ?? failed?.error?.retryAfterMs;
+  const failure: Failure = {
+    error: errorInfo(stored),
+    ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
+    ...(failed === undefined ? rethrown : { step: failed.name }),
+    ...(isMismatch === undefined ? {} : { isMismatch }),
+    ...(failed?.error?.isExhausted === true && !isFinal(error) && { isExhausted: true }),
+    ...((failed !== undefined || rethrown === undefined) && showsOutage(error) && { isOutage: true }),
+  };
+  const retryable = !isFinal(error) && failed?.error?.isExhausted !== true;
+  return new ActivityError(errorMessage(error), { retryable, cause: error, data: failure as unknown as Json });
+}
+
+class HandlerRun implements SuspendedRun {
+  readonly #agent: Definition;
+  readonly #plan: FlowAgent;
+  readonly #idempotencyKey: string;
+  readonly #execution: Execution;
+  readonly #operations: Operations;
+  readonly #publisher: Publisher;
+  readonly #emitted: ({ readonly contract: Contract; readonly data: Json } & Pick<Emitted, 'workId' | 'ttl'>)[] = [];
+  readonly #causedWork: CausedWork | undefined;
+  readonly #beforeCommit: (() => Promise<void>)[] = [];
+  readonly #replayCheck: ReplayCheck;
+  /** The functions of `ctx.onExit`. Once they have run, the handler cannot continue in memory. */
+  #cleanup: RunCleanup | null = null;
+  /** The environment of the last run that has ended. */
+  #endedEnvironment: RunEnvironment | null = null;
+  #payload: AgentPayload;
+  #environment: RunEnvironment;
+  #link: StepLink;
+  #storedState: StoredState = NO_STATE;
+  /** Whether the state was read from the key that an older record format used, and has to move. */
+  #isFormerState = false;
+  #newState: Json | undefined = undefined;
+  readonly #spending: RunSpending;
+  #randomCount = 0;
+  /**
+   * Whether the handler has read `ctx.signal`. A suspension aborts that signal, so the handler cannot then continue in memory.
+   */
+  #hasReadAbortSignal = false;
+  /** Restores the time limit, which is lifted while an at-most-once handler waits in memory. */
+  #restoreTimeLimit: (() => void) | null = null;
+
+  constructor(agent: Definition, payload: AgentPayload, io: RunIo, flow: FlowServices | undefined) {
+    const stableKey = workKey(agent.plan.name, payload);
+    // `requestKey` is set for a request that may go to several shards in turn. `restart` is a salt that gives a restarted message
+    // new keys.
+    const key = stableKey ?? payload.requestKey ?? io.idempotencyKey;
+    const idempotencyKey = payload.restart === undefined ? key : `${key}~${payload.restart.slice(-12)}`;
+    // An at-most-once handler must not be run again from the top, so it waits in memory.
+    const canSuspend = flow === undefined || agent.plan.kind !== 'once';
+
+    this.#agent = agent;
+    this.#plan = flow?.plan ?? { ...agent.plan, says: [...agent.plan.says, ...(io.systemOutputs ?? [])] };
+    this.#payload = payload;
+    this.#idempotencyKey = idempotencyKey;
+    this.#environment = new RunEnvironment(agent.plan, io, flow);
+    this.#link = flow?.link ?? offlineLink(payload.steps ?? []);
+
+    const onProgress = (): void => {
+      this.#restoreTimeLimit?.();
+      this.#restoreTimeLimit = !canSuspend && execution.hasPaused ? this.#environment.extend(Infinity) : null;
+      this.#environment.renew();
+    };
+    const pause: Pause = (ms, then) => this.#environment.pause(ms, then);
+    const replayRules = flow?.replayRules ?? { isStrict: io.strictReplay === true, encryptedFields: [] };
+    this.#replayCheck = new ReplayCheck({ plan: agent.plan, handler: agent.handler, payload, idempotencyKey }, replayRules);
+    const execution: Execution = new Execution(this.#link, io.signal, {
+      handler: agent.handler,
+      canSuspend,
+      hasToolKeys: flow?.hasToolKeys() === true,
+      isNamed: payload.named === true,
+      idempotencyKey,
+      pause,
+      replayCheck: this.#replayCheck,
+      onProgress,
+    });
+    this.#execution = execution;
+
+    this.#causedWork = stableKey === undefined ? undefined : new CausedWork(stableKey, payload, () => this.#currentPlace());
+    const environment = (): RunEnvironment => this.#environment;
+    const publisher = (this.#publisher = new Publisher(execution, () => this.#environment.flow?.writers, payload.attributes));
+    this.#spending = new RunSpending(execution, environment, () => this.#payload);
+    observeSdks();
+    this.#operations = new Operations(
+      { execution, publisher, spending: this.#spending, environment, payload, idempotencyKey, retry: agent.plan.retry },
+      this.#causedWork,
+    );
+  }
+
+  async run(runtime: AgentRuntime): Promise<RunOutcome> {
+    const { message, compensating } = this.#payload;
+    const { blobs, io, flow } = this.#environment;
+
+    const pendingWrites = this.#publisher.takeOver();
+    if (pendingWrites !== null) await pendingWrites;
+    const loadingLog = this.#link.follow(this.#execution.receive);
+    if (loadingLog !== null) await loadingLog.catch(throwInterrupted);
+    if (compensating !== true) this.#publisher.discardUnfinished();
+
+    const { unknownStep, ambiguity } = this.#execution.log;
+    if (unknownStep !== null) {
+      throw asFinal(
+        new InvalidOptionError(
+          `the retry was to start from ${JSON.stringify(unknownStep)}, but ${ambiguity ?? 'this message has no such step'}`,
+        ),
+      );
+    }
+
+    const state = await this.#readState();
+    const data = await readStoredInput(this.#plan, message, blobs, (flow ?? io).parseStoredInputs !== false);
+
+    const isReplayOnly = compensating === true || io.isCheck === true;
+    const cancelled = isReplayOnly ? new AbortController() : null;
+    const ctx = this.#context(data, state, runtime, cancelled?.signal);
+    const callHandler = (): unknown => this.#agent.handler(data as never, ctx as never);
+    const prepare = inputPreparers.get(ctx.message);
+    const handler = prepare === undefined ? callHandler : (): unknown => prepare().then(callHandler);
+    if (cancelled !== null) return this.#finish(await this.#execution.run(() => this.#compensate(handler, cancelled)));
+    return this.#finish(await this.#execution.run(handler, () => beforeReturn.get(ctx.message)?.()));
+  }
+
+  /**
+   * Continues the suspended handler where it left off. That is possible only in the very next run, with the same attempt and
+   * version. Otherwise it returns undefined, and the handler has to run again from the top.
+   */
+  resume(payload: AgentPayload, io: RunIo, flow: FlowServices): Promise<RunOutcome> | undefined {
+    const { attempt, edition, run = 0 } = this.#payload;
+    const isNext = payload.run === run + 1 && payload.attempt === attempt && payload.edition === edition;
+    if (!isNext || payload.compensating === true || !this.#canContinue) return undefined;
+    this.#payload = payload;
+    this.#environment = new RunEnvironment(this.#agent.plan, io, flow);
+    this.#link = flow.link;
+    return this.#execution.resume(flow.link, io.signal).then((end) => this.#finish(end));
+  }
+
+  get #canContinue(): boolean {
+    if (this.#cleanup !== null) return false;
+    return !this.#hasReadAbortSignal && !this.#execution.isSpoiled && this.#payload.compensating === undefined;
+  }
+
+  /** Converts the end of a run into the activity's outcome or error, after flushing the handler's stream. */
+  async #finish(end: RunEnd): Promise<RunOutcome> {
+    const environment = this.#environment;
+    const { flow, io, signal } = environment;
+    if (!this.#execution.hasSettled || this.#operations.steps.running > 0) signal.abandon();
+    this.#endedEnvironment = environment;
+    if (this.#cleanup !== null) await this.#cleanup.finish();
+    const pendingWrites = io.signal.aborted ? null : this.#publisher.flush();
+    if (pendingWrites !== null) await pendingWrites;
+
+    if (end.is === 'threw') throw toActivityError(end, findRethrown(end.error, this.#execution.log));
+    if (end.is === 'lost') throwInterrupted(end.error);
+    if (end.is === 'suspended') {
+      if (flow === undefined) throw new Error(`the handler waits for a ${end.outcome.waiting[0]!.kind} that never ended`);
+      if (this.#canContinue && this.#execution.log.length >= KEEP_IN_MEMORY_ENTRIES_MIN) flow.keep(this);
+      return { ...end.outcome, ...this.#spending.progress };
+    }
+    if (this.#payload.compensating === true || io.isCheck === true) return { said: [], steps: this.#stepNames(COMPENSATIONS) };
+    if (this.#wantsReplay(end.value)) return { waiting: [], seen: -1, ...this.#spending.progress }; // `seen: -1`: run again at once
+
+    this.#spending.checkPrices();
+    const outcome = await this.#complete(end.value);
+
+    if (this.#beforeCommit.length === 0 || flow === undefined) return outcome;
+    io.signal.throwIfAborted();
+    await Promise.all(this.#beforeCommit.map((task) => environment.retryOnStorageFailure(task)));
+    return outcome;
+  }
+
+  /** Whether a simulation wants to compare the handler's outcome with that of a replay. That needs every operation's result. */
+  #wantsReplay(returned: unknown): boolean {
+    const { observer } = this.#replayCheck;
+    const { started } = this.#execution;
+    if (
+      observer === undefined ||
+      started.size === 0 ||
+      [...started.values()].some(({ state }) => state !== 'ended' && state !== 'abandoned')
+    ) {
+      return false;
+    }
+    const outputs = this.#emitted.map(({ contract, data }) => [contract.type, data]);
+    return observer.wantsReplay({ outputs, state: this.#newState, result: this.#acceptResult(returned) });
+  }
+
+  /**
+   * Replays the handler through its stored steps, so that it registers its compensations, and then runs those. With `isCheck`, it
+   * only replays.
+   */
+  async #compensate(handler: () => unknown, cancelled: AbortController): Promise<void> {
+    const { isCheck } = this.#environment.io;
+    const end = await this.#execution.replay(handler, () => cancelled.abort(new CancelledError('the message was cancelled')));
+    // The handler threw before it had reached all its stored results, so some compensations may be missing.
+    if (end?.is === 'threw' && this.#execution.isBehindStored) throw end.error;
+    if (isCheck !== true && this.#execution.isBehindStored) {
+      throw asFinal(new Error('the handler starts a new step before its stored ones, so its compensations cannot be found'));
+    }
+    if (isCheck !== true) return this.#operations.compensate();
+    // A check fails on an error, unless that is a stored failure or the abort that ends the replay.
+    if (end?.is === 'threw' && end.failed === undefined && end.error !== cancelled.signal.reason) throw end.error;
+  }
+
+  /**
+   * Loads the state of the message's ordering key. In a run without a host, the payload carries it in `stateParts` or `memory`.
+   */
+  async #readState(): Promise<unknown> {
+    const { stateOf, formerStateOf, stateParts, memory } = this.#payload;
+    const { flow, blobs } = this.#environment;
+    let parts = stateParts ?? (stateOf === undefined ? undefined : await flow?.readState(stateOf).catch(throwInterrupted));
+    if (parts?.length === 0 && formerStateOf !== undefined && flow !== undefined) {
+      parts = await flow.readState(formerStateOf).catch(throwInterrupted);
+      this.#isFormerState = parts.length > 0;
+    }
+    if (parts !== undefined) this.#storedState = await readState(blobs, parts, this.#stateName);
+    const { text } = this.#storedState;
+    return decodeValue(
+      text === null ? copyJson(memory ?? this.#agent.initialState, this.#stateName) : (JSON.parse(text) as Json),
+    );
+  }
+
+  get #stateName(): string {
+    return `the state of ${this.#plan.name}`;
+  }
+
+  /** Builds the handler's context. `cancelled` replaces its abort signal while the handler is only replayed. */
+  #context(data: Json, state: unknown, runtime: AgentRuntime, cancelled: AbortSignal | undefined): AgentContext {
+    const operations = this.#operations;
+    const { message, now, attempt } = this.#payload;
+    const { io, flow } = this.#environment;
+    const { dry } = io;
+    const isReplay = flow === undefined && dry !== true;
+
+    const emit = (contract: Contract, value: unknown, options?: EmitOptions): void => this.#emit(contract, value, options);
+    const setState = (value: unknown): void => {
+      operations.steps.rejectInsideStep('setState');
+      try {
+        this.#newState = value === undefined ? undefined : encodeValue(value, this.#stateName);
+      } catch (error) {
+        throw asFinal(error as Error);
+      }
+    };
+    const step: AgentContext['step'] = (name, run, options) =>
+      operations.step(name, isReplay ? (): never => notRecorded(name) : run, options) as never;
+    const signal = (): AbortSignal => {
+      const { scope } = operations.steps;
+      if (scope !== null) return scope.step.signal;
+      this.#hasReadAbortSignal = true;
+      return cancelled ?? this.#environment.signal.signal;
+    };
+    const messages = (): MessageOperations =>
+      new MessageOperations(this.#execution, operations, () => this.#environment, message.user);
+
+    const fields = {
+      emit,
+      say: emit,
+      state,
+      setState,
+      memory: state,
+      remember: setState,
+      step,
+      transaction: (pool, name, run, options) => {
+        const transaction = transactionStep({
+          pool,
+          run,
+          message,
+          runtime,
+          owner: flow?.transactionOwner,
+          handlerKey: this.#idempotencyKey,
+          noteDatabase: async (database) => flow === undefined || this.#execution.send({ do: 'uses-database', database }),
+          beforeCommit: (task) => void this.#beforeCommit.push(task),
+        });
+        const result = step(name, transaction.run, options);
+        transaction.follow(result);
+        return result;
+      },
+      onAbort: (name, run, options) => {
+        if (this.#plan.kind === 'once') {
+          throw asFinal(new InvalidOptionError('onAbort cannot be used with atMostOnce: it runs the handler again'));
+        }
+        operations.onAbort(name, run, options);
+      },
+      onExit: (cleanup) => {
+        checkArgument('onExit', 'cleanup', cleanup, is.function);
+        this.#cleanup ??= new RunCleanup(runtime, this.#environment, () => operations.steps.running > 0);
+        this.#cleanup.add(cleanup, this.#endedEnvironment === this.#environment);
+      },
+      patched: (name) => operations.patched(name, isReplay && io.isCheck !== true),
+      // Use `bind` instead of an arrow function. `captured-values.ts` inspects the values that a step's function captures, and
+      // cannot see the `this` of an arrow function.
+      currentTime: () => step('current time', this.#now.bind(this)),
+      sleep: (duration) => operations.sleep(duration),
+      waitForSignal: (name: Contract | string, options?: object) => operations.waitForSignal(name, options),
+      call: (contract, value) => operations.call(contract, value),
+      callAll: (contract, list, options) => operations.callAll(contract, list, options),
+      map: (items, options, run) => operations.map(items, options as never, run as never, itemContext),
+      race: (contestants) => operations.race(contestants),
+      start: (contract, value, options) => operations.start(contract, value, options),
+      sendSignal: (id: string, name: Contract | string, value?: unknown) => messages().sendSignal(id, name, value),
+      result: (id) => messages().result(id),
+      cancel: (id) => messages().cancel(id),
+      callback: (options) => guardMethod(this.#execution, 'callback', this.#callback(step, options)),
+      authorize: (tool, input, options) =>
+        flow?.isFleet === false ? needsFleet('authorize', 'policy') : operations.authorize(this.#plan.name, tool, input, options),
+      write: (chunk) => this.#publisher.write(operations.steps.scope?.output, chunk),
+      setStatus: (status) => this.#publisher.setStatus(operations.steps.scope?.output, status),
+      setAttributes: (changes) => this.#publisher.setAttributes(operations.steps.scope?.output, changes),
+      spend: (spend) => this.#spending.report(this.#operations.steps.scope, spend),
+      act: () => needsFleet('act', 'mesh'),
+      cascade: () => needsFleet('cascade', 'mesh'),
+      gather: () => needsFleet('gather', 'mesh'),
+      recall: () => needsFleet('recall'),
+      learn: () => needsFleet('learn'),
+      revise: () => needsFleet('revise'),
+      forget: () => needsFleet('forget'),
+      verify: () => needsFleet('verify'),
+      flag: (flag) => (dry === true && typeof flag === 'object' ? Promise.resolve(flag.default) : needsFleet('flag', 'flags')),
+      random: () => Number.parseInt(this.#nextRandomHex().slice(0, 13), 16) / 2 ** 52,
+      uuid: () => formatUuid(this.#nextRandomHex()),
+      busy: (promise) => this.#execution.hold(promise),
+      message: { ...message, data, approvals: [...message.approvals] },
+      now,
+      attempt,
+      idempotencyKey: this.#idempotencyKey,
+      runtime,
+    } as Omit<AgentContext, 'signal'>;
+
+    const itemContext = (item: MapItem): AgentContext => {
+      const ctx = this.#completeContext({ ...bindToItem(fields, item), idempotencyKey: this.#itemKey(item) }, signal);
+      contextItems.set(ctx, item);
+      return ctx;
+    };
+    return this.#completeContext({ ...fields }, signal);
+  }
+
+  #currentPlace(): string {
+    const { tool, running } = this.#execution.items;
+    return tool === undefined ? (running?.id ?? currentBranch() ?? '') : placeInTool(tool, currentBranch());
+  }
+
+  #itemKey({ id }: Pick<MapItem, 'id'>): string {
+    return `${this.#idempotencyKey}/k${id}`;
+  }
+
+  /** Adds the abort signal and the methods of a fleet. They change `fields`. */
+  #completeContext(fields: Omit<AgentContext, 'signal'>, signal: () => AbortSignal): AgentContext {
+    const { io, flow } = this.#environment;
+    const ctx: AgentContext = withSignal(fields, signal);
+    this.#replayCheck.observer?.onContext(ctx);
+    if (flow !== undefined && hasThreads(this.#plan)) {
+      runThreads.set(ctx.message, { read: flow.readThreads, flush: () => this.#publisher.flush() });
+    }
+    executions.set(ctx.message, this.#execution);
+    // `meters` is where a metered agent's handler looks up its `Meter`, by its context.
+    if (this.#plan.isMetered === true) meters.set(ctx, this.#meter());
+
+    const extend = flow?.extendContext ?? io.extendContext;
+    if (extend === undefined) return ctx;
+    const added = extend(ctx, this.#plan, (task) => void this.#beforeCommit.push(task));
+    trackWrappedCalls(this.#execution, Object.assign(ctx, added));
+    return ctx;
+  }
+
+  async #callback(step: AgentContext['step'], options: SignalOptions | undefined): Promise<Callback> {
+    const token = this.#payload.message.id + (await step(CALLBACK_STEP, this.#newSecret.bind(this)));
+    const result = this.#operations.waitForSignal(parseCallbackToken(token)!.signal, options);
+    return Object.defineProperty({ token, result } as Callback, 'url', {
+      configurable: true,
+      get: () => needsFleet('callback().url', 'HTTP API'),
+    });
+  }
+
+  /** The secret of a callback token. It is deterministic in a simulation, which has to be reproducible. */
+  #newSecret(): string {
+    return this.#environment.flow?.isSimulated === false ? randomBytes(32).toString('hex') : this.#nextRandomHex();
+  }
+
+  #now(): number {
+    return this.#environment.now();
+  }
+
+  #emit(contract: WorkContract, data: unknown, options: EmitOptions | undefined): void {
+    const { name, says } = this.#plan;
+    this.#operations.steps.rejectInsideStep('emit');
+    checkArgument('emit', 'contract', contract, aContract);
+    const declared = says.find(({ type }) => type === contract.type);
+    if (declared === undefined) throw new InvalidDataError(findUndeclared(this.#plan, contract.type)!);
+    const accepted = acceptPayload(data, `the ${contract.type} emitted by ${name}`, declared);
+    const isChosen = contract.workId !== undefined && this.#environment.flow?.hasWorkIds() === true;
+    const workId = isChosen ? contract.workId : this.#causedWork?.next('emit', declared, [accepted])[0];
+    this.#emitted.push({
+      contract: declared,
+      data: accepted,
+      ...(workId !== undefined && { workId }),
+      ...acceptEmitOptions(options),
+    });
+  }
+
+  /**
+   * The extra operations of a metered agent. Such an agent pays for long-running work that outlives an attempt, so it commits its
+   * state and spending (a `checkpoint`) while it runs. See `meter.ts`.
+   */
+  #meter(): Meter {
+    return {
+      isReal: this.#environment.flow?.isSimulated === false,
+      reservation: async () => (await this.#environment.flow?.reservationOf(this.#payload.message.id)) ?? null,
+      storedOperations: () =>
+        [...this.#execution.log.operations].toSorted(([a], [b]) => a - b).map(([, operation]) => operation.name),
+      checkpoint: async (value, spend, notes, details = {}) => {
+        const { blobs, flow } = this.#environment;
+        const encoded = encodeValue(value, this.#stateName);
+        const state = await stateChange(blobs, NO_STATE, encoded, this.#stateName);
+        const request = {
+          do: 'checkpoint',
+          state,
+          parts: this.#storedState.parts,
+          spend: { ...acceptSpend(spend), ...estimateFlag([details]) },
+          details,
+          notes,
+        } as const;
+        if (!(await this.#execution.send(request, JSON.stringify(request).length))) {
+          throwInterrupted('its checkpoint was not committed');
+        }
+
+        const text = JSON.stringify(encoded);
+        this.#storedState = encoded === null ? NO_STATE : { text, parts: 1, chars: text.length };
+        if ((spend.usd ?? 0) + (spend.tokens ?? 0) > 0) flow?.trace?.spend(request.spend);
+      },
+    };
+  }
+
+  /**
+   * The next deterministic random value. Each step has its own sequence, because a replay skips the step and would otherwise
+   * shift all later values. So has each item of a map, and each tool call.
+   */
+  #nextRandomHex(): string {
+    const { scope } = this.#operations.steps;
+    if (scope !== null) return deterministicHex(scope.step.idempotencyKey, scope.draws++);
+    const { items } = this.#execution;
+    items.rejectOuterContext('random or uuid');
+    const item = items.tool ?? items.current;
+    return item === undefined
+      ? deterministicHex(this.#idempotencyKey, this.#randomCount++)
+      : deterministicHex(this.#itemKey(item), item.draws++);
+  }
+
+  /** Builds the outcome of a handler that has returned: its emitted messages, new state and result. Large values go to blobs. */
+  async #complete(returned: unknown): Promise<Completed> {
+    const { blobs, flow, io } = this.#environment;
+    const { name } = this.#plan;
+    const stored = this.#storedState;
+    const result = this.#acceptResult(returned);
+
+    let emitted: Emitted[] = [];
+    for (const { contract, data, ...delivery } of this.#emitted.splice(0)) {
+      const { type } = contract;
+      const payload = staysInline(data, contract) ? data : await storePayload(blobs, data, type, contract);
+      const one = { type, data: payload, ...delivery };
+      // `held` marks an output that needs approval.
+      emitted.push(flow?.holds?.(name, type, data) === true ? { ...one, held: true } : one);
+    }
+
+    const count = emitted.length;
+    let digest = '';
+    const needsStaging = io.dry !== true && this.#payload.run !== undefined && emitted.length > UNSTAGED_MAX;
+    if (needsStaging) {
+      const parts = splitIntoParts(emitted as unknown as Json[]);
+      emitted = parts.pop()!.part as unknown as Emitted[];
+      // The outcome carries a digest in place of the staged messages, so that a replay can still compare them.
+      for (const { part } of parts) digest = sha256Hex(digest + canonicalJson(part));
+      await Promise.all(
+        parts.map(({ part, chars }) => this.#link.request({ do: 'stage', at: EMITTED, list: part }, chars)),
+      ).catch(throwInterrupted);
+    }
+
+    const done: { -readonly [K in keyof Completed]: Completed[K] } = { said: emitted };
+    if (count > emitted.length) done.staged = { count: count - emitted.length, digest };
+    if (stored.parts > 0) done.stateParts = stored.parts;
+    if (this.#isFormerState) done.isFormerState = true;
+    if (this.#newState !== undefined) {
+      const before = this.#isFormerState ? NO_STATE : stored;
+      if (this.#payload.memory === undefined) done.state = await stateChange(blobs, before, this.#newState, this.#stateName);
+      else done.memory = this.#newState;
+    }
+
+    if (result !== null) done.result = staysInline(result) ? result : await storePayload(blobs, result, `the result of ${name}`);
+    const steps = this.#stepNames(0);
+    if (steps.length > 0) done.steps = steps;
+    const { results } = this.#operations.steps;
+    if (results.length > 0) done.results = results;
+    const leftovers = describeLeftovers(this.#execution);
+    if (leftovers !== undefined) done.leftovers = leftovers;
+    return done;
+  }
+
+  #stepNames(from: number): string[] {
+    const names = [...this.#execution.started.values()].flatMap(({ kind, at, name }) =>
+      kind === 'step' && at >= from ? [name] : [],
+    );
+    const more = names.length - AUDITED_STEPS_MAX;
+    return more > 0 ? [...names.slice(0, AUDITED_STEPS_MAX), `and ${more} more`] : names;
+  }
+
+  #acceptResult(returned: unknown): Json {
+    const { message, hasResult } = this.#payload;
+    const offered = this.#plan.offers?.find(({ type }) => type === message.type);
+    if (offered !== undefined) return acceptPayload(returned ?? null, `the result of ${message.type}`, offered.result);
+    if (hasResult !== true || returned === undefined) return null;
+    try {
+      return acceptPayload(returned, `the result of ${message.type}`);
+    } catch {
+      return null; // a handler of a plain input may return anything, such as the value of its last expression
+    }
+  }
+}
+
+/** Ends a run because the host has reloaded or cannot store anything. The run is repeated, and uses up no attempt. */
+function throwInterrupted(error: unknown): never {
+  throw new InterruptedError(`a step could not be stored or read: ${errorMessage(error)}`);
+}
+
+function needsFleet(method: string, part = 'memory'): never {
+  throw asFinal(
+    new SkeinError('needs-fleet', `${method} needs the ${part} of a fleet: run this agent with fleet() instead of openFlow()`),
+  );
+}
+
+function notRecorded(name: string): never {
+  throw asFinal(new Error(`step "${name}" has no recorded result`));
+}
+
+function formatUuid(hex: string): string {
+  const variant = '89ab'[Number.parseInt(hex[16]!, 16) % 4]!;
+  return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-4${hex.slice(13, 16)}-${variant}${hex.slice(17, 20)}-${hex.slice(20, 32)}`;
+}

@@ -1,0 +1,284 @@
+/**
+ * Opens a flow (a set of agents with durable queues) on a host of this machine. The `flow` actor owns the messages, and its
+ * activities are the agents' handlers. On a host, `rooms` are its actors, `say` sends a message to an actor, and `ask` queries an
+ * actor.
+ */
+import { basename, join } from 'node:path';
+import { flow as contracts } from '../../../core/contracts/index.ts';
+import { checkOptions, ClosedError, is, errorMessage, type OptionRules, SkeinError } from '../../../core/kernel/index.ts';
+import { StorageError, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
+import { hostAddress } from '../../../platform/host-address.ts';
+import { type HostOptions, openHost, type OpenHost } from '../../../platform/open-host.ts';
+import { StoreError } from '../../../core/ports/store.ts';
+import type { Contract } from '../../../core/protocol/index.ts';
+import { callAt } from '../../../runtime/embedded/clock.ts';
+import type { Blobs } from '../../../runtime/embedded/index.ts';
+import { fileBlobs } from '../../../runtime/embedded/blobs.ts';
+import { Metrics } from '../../../runtime/embedded/metrics.ts';
+import { retentionRule } from '../../../runtime/embedded/store/pruning/retention.ts';
+import { type ApprovalOptions, setUpApprovals } from './approvals/approval-setup.ts';
+import type { FlowClient } from './client/client.ts';
+import { FLOW_ACTOR, WHOLE } from './core/index.ts';
+import { DEFINITION_RULES, describeFlow, type FlowEngine, type FlowInternals, guarded } from './definition/description.ts';
+import type { Drained, DrainOptions, Flow, FlowDefinition, FlowOptions, ResultOptions, RetryOptions } from './flow.ts';
+import { FLOW_REALM } from './inspection/inspect.ts';
+import type { MessageAccess } from './client/message-access.ts';
+import { messageMethods } from './client/message-methods.ts';
+import { aTimeout, newId, resultWithin } from './client/real-time.ts';
+import type { OnBehalf, SendOptions } from './client/send-options.ts';
+import { userView } from './client/user-view.ts';
+import { openSigner } from './approvals/signer.ts';
+
+export {
+  type Agent,
+  agent,
+  type AgentOptions,
+  type AgentRelease,
+  type AgentTerms,
+  type CanaryOptions,
+  GiveUp,
+  type NextHandler,
+  NonRetryableError,
+  type Turn,
+} from './definition/agent.ts';
+export type { Flow, FlowOptions, FlowOutput } from './flow.ts';
+
+export const DRAIN_MS = 30_000;
+const STOP_MS = 2_000; // a host that cannot commit must not keep the flow from closing
+
+/** What `fleet()` adds to the host of a flow. */
+export interface HostInternals extends Partial<Pick<HostOptions, 'rooms' | 'commands' | 'onCommitted' | 'backend'>> {
+  readonly telemetry?: Metrics;
+  readonly restriction?: ApprovalOptions['restriction'];
+  /** Called once the flow is open. */
+  readonly onOpened?: (client: FlowClient) => void;
+}
+
+const HOST_RULES: OptionRules<Omit<FlowOptions, keyof FlowDefinition>> = {
+  home: is.path,
+  rules: is.listOf(is.object),
+  policy: is.nullable(is.function),
+  onAlert: is.function,
+  halts: is.object,
+  scopes: is.listOf(is.text),
+  idempotencyKeysMax: is.integer(1),
+  retention: retentionRule,
+  onApproval: is.function,
+  onFailed: is.function,
+};
+
+/** Opens a flow for `openFlow`, or with the `internals` that `fleet()` adds. */
+export async function openFlowWith<O extends readonly Contract[]>(
+  given: FlowOptions<O>,
+  internals: FlowInternals & HostInternals,
+): Promise<Flow<O[number]>> {
+  // `UNDECLARED` lists options that earlier releases passed on to `openHost` without declaring them. They are still accepted, and
+  // `openHost` validates them.
+  checkOptions('openFlow', given, { ...DEFINITION_RULES, ...HOST_RULES, ...UNDECLARED });
+
+  const options = given as unknown as FlowOptions;
+  const { name, slo, rules = [], onApproval } = options;
+  const { fleet, restriction, backend, telemetry: metrics = new Metrics() } = internals;
+  const { directory } = given as Pick<HostOptions, 'directory'>;
+  const address = hostAddress(FLOW_REALM, name);
+  const description = describeFlow({ ...options, ...internals, wallClock: () => Date.now() }, address);
+  const { agents, takes: inputs, says: outputs } = description.plan;
+
+  const approvals = setUpApprovals({
+    name,
+    address,
+    agents,
+    inputs,
+    outputs,
+    fleet: fleet !== undefined,
+    restriction,
+    onApproval,
+    directory,
+    clusterBlobs: backend?.blobs,
+  });
+
+  metrics.gauges(approvals.gauges);
+  metrics.gauges(function* () {
+    for (const { name: agentName, slo: target } of agents) {
+      if (target !== undefined) yield [`skein_flow_slo_ms{class="${agentName}"}`, target];
+    }
+    if (slo !== undefined) yield [`skein_flow_slo_ms{class="${WHOLE}"}`, slo.p95];
+  });
+
+  // Handlers may start before `openHost` has returned, so `withHost` makes their calls wait for the host.
+  const opening = Promise.withResolvers<OpenHost>();
+  let host: OpenHost | null = null;
+  let blobs: Blobs | null = null;
+  let stateDirectory = '';
+  const withHost = <T>(use: (open: OpenHost) => Promise<T>): Promise<T> =>
+    host === null ? opening.promise.then(use) : use(host);
+
+  const engine = description.connect(
+    {
+      say: (contract, data, sendOptions) => withHost((open) => open.say(contract, data, sendOptions)),
+      report: (requests) => withHost((open) => open.submit!(FLOW_ACTOR, requests)),
+      ask: (actor, question) => withHost((open) => open.ask(actor, question)),
+      read: (actor, query) => withHost((open) => open.read(actor, query)),
+      defer: (callback) => void setImmediate(callback),
+      now: () => Date.now(),
+      after: (ms, callback) => callAt(() => performance.now(), performance.now() + ms, callback),
+      onStorageFailure: (error) => void withHost(async (open) => open.reportStorageFailure?.(error)).catch(() => {}),
+      newId,
+      traceSource: { name: fleet ?? name, partition: internals.partition?.number },
+      blobs: { put: (content, user) => blobs!.put(content, user), get: (ref) => blobs!.get(ref) },
+    },
+    approvals.holds,
+  );
+
+  const onFailed = guarded(`onFailed of flow ${name}`, options.onFailed);
+  const onAlert = guarded(`onAlert of flow ${name}`, options.onAlert);
+  const hostOptionNames = [...Object.keys(UNDECLARED), 'home', 'policy', 'halts', 'scopes', 'idempotencyKeysMax', 'retention'];
+  const hostOptions = Object.fromEntries(
+    Object.entries(options).filter(([key, value]) => hostOptionNames.includes(key) && value !== undefined),
+  );
+
+  opening.promise.catch(() => {});
+  try {
+    host = await openHost({
+      ...hostOptions,
+      ...(onAlert === undefined ? {} : { onAlert }),
+      ...(backend === undefined ? {} : { backend, peers: 'none' }),
+      realm: FLOW_REALM,
+      name,
+      rooms: [...description.rooms, ...(internals.rooms ?? [])],
+      activities: { table: engine.activities, atOnce: description.atOnce },
+      rules: [{ kind: 'effect', name: 'flow.*' }, ...rules],
+      telemetry: metrics,
+      activityScopes: agents.flatMap(({ name: agentName, scopes }) => [`agent/${agentName}`, ...scopes]),
+      // Whether a full disk only makes calls reject, instead of stopping the host.
+      waitsForSpace: options.onFailed === undefined || (fleet !== undefined && backend === undefined),
+      onStoreFailed: (error, input) => error.isRefusal && engine.onRefused(error, input),
+      wrapGate(gate, home) {
+        // The blob store is created here, because this is the first callback that knows the state directory. Without the option
+        // `home`, that directory is a temporary one.
+        blobs = backend?.blobs ?? fileBlobs(join(directory ?? join(home, 'hosts', basename(address)), 'blobs'));
+        stateDirectory = home;
+        return approvals.wrapGate(gate, home);
+      },
+      screen: approvals.screen,
+      commands: (say) => ({ ...canaryCommands(say), ...approvals.commands(say), ...internals.commands?.(say) }),
+      onCommitted(writes, loaded) {
+        approvals.onCommitted(writes, loaded);
+        engine.onCommitted(writes, loaded);
+        internals.onCommitted?.(writes, loaded);
+      },
+      onFailed(cause) {
+        const error = flowStoppedError(name, cause);
+        engine.end(error);
+        if (onFailed === undefined) process.emitWarning(error.message, 'SkeinWarning');
+        else onFailed(error);
+      },
+    });
+  } catch (error) {
+    opening.reject(error);
+    throw error;
+  }
+
+  opening.resolve(host);
+  internals.onOpened?.(engine.client);
+  return createFlowHandle(name, host, engine, approvals.pending, stateDirectory);
+}
+
+const UNDECLARED: OptionRules = Object.fromEntries(
+  ['label', 'directory', 'nats', 'peers', 'bus', 'contracts', 'permit', 'record', 'unjournaled', 'passphrase', 'seal'].map(
+    (key) => [key, is.anything],
+  ),
+);
+
+function createFlowHandle(name: string, host: OpenHost, engine: FlowEngine, approvals: Flow['approvals'], home: string): Flow {
+  const { client } = engine;
+  let closed: Promise<void> | null = null;
+
+  const close = (): Promise<void> =>
+    (closed ??= (async (): Promise<void> => {
+      await finishesWithin(STOP_MS, client.stop()).catch(() => {});
+      try {
+        await host.close();
+      } finally {
+        engine.end(new ClosedError(`the flow ${name} is closed`));
+        await engine.release();
+      }
+    })());
+
+  const flow: Record<keyof Flow, unknown> = {
+    host,
+    ...messageMethods(localMessageAccess(client, approvals), (file) => openSigner(file, home)),
+    send: (contract: Contract, data: unknown, keyOrOptions?: string | SendOptions) => client.send(contract, data, keyOrOptions),
+    tell: async (contract: Contract, data: unknown, key?: string) => void (await client.send(contract, data, key)),
+    result: (id: string, options?: ResultOptions) => resultWithin(client, id, options),
+    call: (contract: Contract, data: unknown, keyOrOptions?: string | SendOptions) => client.call(contract, data, keyOrOptions),
+    signal: (id: string, signal: string, data?: unknown, key?: string, by?: OnBehalf) => client.signal(id, signal, data, key, by),
+    cancel: (id: string, by?: OnBehalf) => client.cancel(id, undefined, by?.person),
+    forUser: (id: string) => userView(flow, id),
+    settled: () => client.settled(),
+    status: () => client.status(),
+    outputs: (after?: number, limit?: number) => client.outputs(after, limit),
+    said: (after?: number) => client.outputs(after),
+    approvals: () => client.guard(approvals),
+    deadLetters: (after?: string) => client.deadLetters(after),
+    retry: (letter: string, options?: RetryOptions) => client.retry(letter, options),
+    async drain(options: DrainOptions = {}): Promise<Drained> {
+      checkOptions<DrainOptions>('drain', options, { timeoutMs: aTimeout });
+      let unfinished = 0;
+      try {
+        const isIdle =
+          closed !== null ||
+          (await finishesWithin(
+            options.timeoutMs ?? DRAIN_MS,
+            client.stop().then(() => client.idle()),
+          ));
+        if (!isIdle) unfinished = await client.running();
+      } catch (error) {
+        if (!(error instanceof ClosedError)) throw error; // `close` has interrupted the drain
+      } finally {
+        await close();
+      }
+      return { unfinished };
+    },
+    close,
+  };
+  return flow as Flow;
+}
+
+/** The `MessageAccess` of a flow in this process. */
+export function localMessageAccess(client: FlowClient, approvals: Flow['approvals']): MessageAccess {
+  return {
+    ...client.access,
+    approvals: async (id) => (await client.guard(approvals)).filter((one) => (id ?? one.id) === one.id),
+  };
+}
+
+/** Resolves with whether the work finished within `ms` milliseconds. */
+async function finishesWithin(ms: number, work: Promise<void>): Promise<boolean> {
+  const { promise: timedOut, resolve } = Promise.withResolvers<boolean>();
+  const timer = ms > TIMER_MS_MAX ? undefined : setTimeout(resolve, ms, false);
+  try {
+    return await Promise.race([work.then(() => true), timedOut]);
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+/** The command with which the CLI promotes or rolls back a canary in a running flow. */
+function canaryCommands(say: OpenHost['say']): ReturnType<NonNullable<HostOptions['commands']>> {
+  return {
+    async decide({ agent: agentName, edition, to, by }) {
+      const decision = { agent: agentName, edition, to, by };
+      if (!contracts.DecideIntent.check(decision)) {
+        return { ok: false, detail: contracts.DecideIntent.explain(decision).join('; ') };
+      }
+      const { refused } = (await say(contracts.DecideIntent, decision, { priority: 0 })) as { readonly refused?: string };
+      return refused === undefined ? { ok: true } : { ok: false, detail: refused };
+    },
+  };
+}
+
+function flowStoppedError(name: string, cause: Error): Error {
+  const message = `the flow ${name} has stopped: ${errorMessage(cause)}`;
+  return cause instanceof StoreError ? new StorageError(message, { cause }) : new SkeinError('host-failed', message, { cause });
+}

@@ -1,0 +1,483 @@
+/**
+ * Implements the durable operations of a handler's context: steps, sleeps, signals and calls. Each validates and copies its
+ * arguments, and then starts through `Execution`, which returns the stored result on a replay.
+ *
+ * `execution.start` takes a `begin` function, which only runs if no result is stored, and a `decode` function for the stored
+ * result. `execution.send` sends a request to the flow actor. The arguments of a call may not fit into one request, so they are
+ * sent first, in `stage` requests. `steps.admit` asks whether the budgets allow an operation to start.
+ */
+import { AsyncResource } from 'node:async_hooks';
+import {
+  checkArgument,
+  checkOptions,
+  InvalidOptionError,
+  is,
+  type Json,
+  errorMessage,
+  type OptionRule,
+  parseDuration,
+  sha256Hex,
+} from '../../../../core/kernel/index.ts';
+import { aContract, referencedBlob, type Contract, isContract } from '../../../../core/protocol/index.ts';
+import type {
+  AuthorizeOptions,
+  CallAllOptions,
+  Duration,
+  MapOptions,
+  SignalOptions,
+  StepOptions,
+} from '../definition/context.ts';
+import {
+  COMPENSATIONS,
+  type Ending,
+  findInvalidReserve,
+  type Operation,
+  type RepeatedCall,
+  type StepRequest,
+  TOOL_TYPE,
+} from '../core/index.ts';
+import type { BeginOperation, DecodeEnding, StartedOperation } from '../execution/execution-types.ts';
+import { InvalidSignal } from '../execution/execution-results.ts';
+import { asFinal, errorFrom } from '../failures.ts';
+import type { MapItem } from './map-items.ts';
+import { startMap } from './map.ts';
+import { acceptPayload, loadPayload, staysInline, storePayload } from '../storage/payloads.ts';
+import { startRace } from './race.ts';
+import { somePauses, aLimit, aTimeLimit, timeLimit } from '../definition/retry-options.ts';
+import { authorizationName, type Decision, DECISION, type DecisionOptions } from '../execution/run-log.ts';
+import { acceptDeliveryOptions, type DeliveryOptions } from '../client/send-options.ts';
+import { type StepFunction, StepRunner, type StepRunnerOptions } from './step-runner.ts';
+import { decodeValue } from '../storage/values.ts';
+import { MESH_TYPE } from '../core/plan.ts';
+import { type CausedWork, deriveWorkId } from '../execution/work-ids.ts';
+
+const NAME_CHARS_MAX = 200;
+const DETAIL_CHARS_MAX = 1_000;
+const REASON_CHARS_MAX = 500;
+const WAIT_MS_MAX = 1e13; // three centuries
+const CALL_CONCURRENCY = 256;
+const STAGED_ITEMS_MAX = 256;
+const STAGED_CHARS_MAX = 200_000;
+
+/** The rule for the name of a step or signal. */
+export const aName: OptionRule = is.rule(
+  `a string of 1 to ${NAME_CHARS_MAX} characters`,
+  (value) => typeof value === 'string' && value !== '' && value.length <= NAME_CHARS_MAX,
+);
+const aDuration = is.rule('a number of milliseconds', (value) => typeof value === 'number' && !Number.isNaN(value));
+const aSleep = is.rule(
+  "a number of milliseconds, a Date or a duration such as '30s' or '2d'",
+  (value) => aDuration(typeof value === 'string' ? parseDuration(value) : value, '') === null,
+);
+
+const aReason = is.rule(
+  `a text of 1 to ${REASON_CHARS_MAX} characters`,
+  (value) => typeof value === 'string' && value !== '' && value.length <= REASON_CHARS_MAX && value.isWellFormed(),
+);
+
+const STEP_RULES = {
+  maxAttempts: aLimit,
+  backoff: somePauses,
+  shouldRetry: is.function,
+  timeoutMs: aTimeLimit,
+  reserve: findInvalidReserve,
+  estimate: is.function,
+  isOptional: is.boolean,
+  ledger: is.boolean,
+};
+const NO_OPTIONS: StepOptions = {};
+
+type WaitTiming = Omit<Extract<StepRequest, { do: 'wait' }>, 'do' | 'at' | 'kind' | 'name'>;
+
+/**
+ * The open waits for one signal name that have the same rank. A signal goes to a wait of the highest rank, which lets a new wait
+ * take precedence over one that has lost a race.
+ */
+interface WaitGroup {
+  readonly rank: number;
+  open: StartedOperation[];
+}
+
+/**
+ * A contract with a chosen receiver. When several agents can be called with a contract, `to` names the one to which the handler
+ * forwards its own message.
+ */
+export interface AddressedContract extends Contract {
+  readonly to?: string;
+}
+
+export class Operations {
+  readonly steps: StepRunner;
+  /** The contract type of each message that `start` has returned, by id. */
+  readonly children: Map<string, string> = new Map();
+  readonly #options: Omit<StepRunnerOptions, 'sleep'>;
+  readonly #causedWork: CausedWork | undefined;
+  readonly #compensations: (() => Promise<unknown>)[] = [];
+  readonly #handlerCounts = { compensations: 0 };
+  readonly #patches = new Map<string, boolean>();
+  /** The newest group of waits, by item and the name of the signal. */
+  readonly #waitGroups = new Map<string, WaitGroup>();
+
+  constructor(options: Omit<StepRunnerOptions, 'sleep'>, causedWork: CausedWork | undefined) {
+    this.#causedWork = causedWork;
+    this.#options = options;
+    this.steps = new StepRunner({ sleep: (ms) => this.sleep(ms), ...options });
+  }
+
+  step(name: string, run: StepFunction, options?: StepOptions): Promise<unknown> {
+    return this.steps.start(name, run, this.#acceptStep('step', name, run, options));
+  }
+
+  onAbort(name: string, run: StepFunction, options?: StepOptions): void {
+    const accepted = this.#acceptStep('onAbort', name, run, options);
+    const item = this.#options.execution.items.current;
+    const index = (item ?? this.#handlerCounts).compensations++;
+    const start = AsyncResource.bind(() =>
+      this.steps.start(name, run, accepted, item?.items.placeCompensation(item, index) ?? { at: COMPENSATIONS + index }),
+    );
+    if (this.#compensations.push(start) === 1) void this.#options.execution.send({ do: 'compensates' });
+  }
+
+  /** Runs the compensations (the undo functions that `ctx.onAbort` registered), the last one first. */
+  async compensate(): Promise<void> {
+    for (const start of this.#compensations.toReversed()) await start();
+  }
+
+  /** `createContext` builds the context that `run` gets for an item. */
+  map(
+    items: Iterable<unknown>,
+    options: MapOptions<unknown>,
+    run: (value: unknown, ctx: unknown) => unknown,
+    createContext: (item: MapItem) => unknown,
+  ): Promise<unknown[]> {
+    this.steps.checkCaller('map');
+    checkArgument('map', 'run', run, is.function);
+    return startMap(this.#options.execution, items, options, (value, item) => run(value, createContext(item)));
+  }
+
+  race(operations: Readonly<Record<string, Promise<unknown>>>): Promise<unknown> {
+    this.steps.checkCaller('race');
+    return startRace(this.#options.execution, operations);
+  }
+
+  /**
+   * Implements `ctx.patched`, which tells a handler whether to take a new code path.
+   * - If the step log has a marker for `name`, it returns true.
+   * - If the message has passed this point under the old code, it returns false. That is the case if the log continues beyond
+   * this point, or a finished message is being replayed (`isRecorded`).
+   * - Otherwise it stores a marker and returns true.
+   */
+  patched(name: string, isRecorded: boolean): boolean {
+    const { execution } = this.#options;
+    this.steps.rejectInsideStep('patched');
+    checkArgument('patched', 'name', name, aName);
+    if (this.#patches.has(name) || execution.log.patches.has(name)) return this.#patches.get(name) ?? true;
+    const isNew = !isRecorded && !execution.isBehindLog;
+    this.#patches.set(name, isNew);
+    if (!isNew) return false;
+    const stored = execution.send({ do: 'patch', name });
+    // No step may start until the marker is durable.
+    this.steps.barrier = stored;
+    void stored.then(() => this.steps.barrier === stored && (this.steps.barrier = null));
+    return true;
+  }
+
+  sleep(duration: number | Date | Duration): Promise<unknown> {
+    this.steps.checkCaller('sleep');
+    const isDate = duration instanceof Date;
+    checkArgument('sleep', 'duration', isDate ? duration.getTime() : duration, aSleep);
+    const timing = isDate
+      ? { ms: null, date: duration.getTime() }
+      : { ms: waitMs(typeof duration === 'string' ? parseDuration(duration)! : duration) };
+    return this.#wait(
+      'sleep',
+      '',
+      () => timing,
+      () => undefined,
+    );
+  }
+
+  waitForSignal(signal: Contract | string, options: SignalOptions = {}): Promise<unknown> {
+    this.steps.checkCaller('waitForSignal');
+    const contract = isContract(signal) ? signal : null;
+    const name = contract?.type ?? (signal as string);
+    checkArgument('waitForSignal', 'signal', name, aName);
+    checkOptions<SignalOptions>('waitForSignal', options, { timeoutMs: aDuration });
+    if (contract !== null) this.#options.environment().flow?.onSignalContract(contract);
+
+    const description = `the signal ${name}`;
+    const check = (stored: Json): unknown => {
+      try {
+        const data = decodeValue(stored);
+        return contract === null || contract.check(data) ? data : contract.parse(data, description);
+      } catch (error) {
+        throw new InvalidSignal(errorMessage(error).slice(0, DETAIL_CHARS_MAX).toWellFormed(), { cause: error });
+      }
+    };
+
+    const ms = waitMs(options.timeoutMs ?? Infinity);
+    const item = this.#options.execution.items.current;
+    const groupKey = `${item?.path ?? ''} ${name}`;
+    const group = this.#waitGroup(groupKey, (item ?? this.#options.execution).deliveries);
+    const timing = (): WaitTiming => {
+      const { rank } = this.#waitGroups.get(groupKey)!;
+      return { ms, ...(rank !== 0 && { rank }), ...(contract !== null && { userField: contract.user ?? '' }) };
+    };
+
+    const promise = this.#wait('signal', name, timing, ({ value }) =>
+      value === undefined ? null : this.#load(value, description, check),
+    );
+    const { lastStarted } = this.#options.execution;
+    if (lastStarted?.promise === promise) group.open.push(lastStarted);
+    return promise;
+  }
+
+  call(contract: Contract, data: unknown): Promise<unknown> {
+    this.#checkCall('call', contract);
+    const description = `the result of ${contract.type}`;
+    return this.#call('call', contract, [data], 1, ({ value = null }) => this.#load(value, description, (result) => result));
+  }
+
+  callAll(contract: Contract, list: readonly unknown[], options: CallAllOptions = {}): Promise<unknown> {
+    this.#checkCall('callAll', contract);
+    checkArgument('callAll', 'list', list, is.listOf(is.anything));
+    const concurrency = options?.concurrency === Infinity ? { concurrency: Math.max(1, list.length) } : options;
+    checkOptions<CallAllOptions>('callAll', concurrency, { concurrency: is.integer(1) });
+    return this.#call('callAll', contract, list, concurrency.concurrency ?? CALL_CONCURRENCY, async (_, parts) => {
+      const results: Json[] = [];
+      for (const part of parts) {
+        results.push(await loadPayload(this.#options.environment().blobs, part, `a result of ${contract.type}`));
+      }
+      return results;
+    });
+  }
+
+  /** Implements `ctx.start`. It is stored like a step whose result is the id of the new message. */
+  start(contract: Contract, data: unknown, given: DeliveryOptions | undefined): Promise<unknown> {
+    const { execution, environment } = this.#options;
+    this.#checkCall('start', contract);
+    const { type } = contract;
+    const description = `the ${type} of a start`;
+    const copy = acceptPayload(data, description, contract);
+    const delivery = acceptDeliveryOptions(given);
+    const workId = this.#causedWork?.next('start', contract, [copy])[0];
+
+    const begin: BeginOperation = async (operation) => {
+      const options = { ...delivery, ...this.#withSalt(workId, operation) };
+      const { flow, blobs } = environment();
+      if (flow?.hasBudget === true && !(await this.steps.admit(operation))) return;
+      const stored = staysInline(copy, contract) ? copy : await storePayload(blobs, copy, description, contract);
+      void execution.send({ do: 'start', ...operation, type, data: stored, options }, JSON.stringify(stored).length);
+    };
+
+    const decode = ({ value, error }: Ending): { readonly id: string } => {
+      if (error !== undefined) throw errorFrom(error);
+      const id = JSON.parse(value as string) as string;
+      this.children.set(id, type);
+      return { id };
+    };
+
+    return execution.markRequest(execution.start('step', `start ${type}`, begin, decode, copy));
+  }
+
+  /**
+   * Implements `ctx.authorize`. A tool call needs a decision if a policy objects to it (`flow.holds`) or the handler asks for
+   * approval. It is then sent as a call to a system agent (`TOOL_TYPE`), so that the policy gate holds or denies it like any
+   * other message. Otherwise this only stores that the tool call was allowed.
+   */
+  authorize(agent: string, tool: string, input: unknown, options: DecisionOptions = {}): Promise<unknown> {
+    const { execution, environment } = this.#options;
+    this.steps.checkCaller('authorize');
+    checkArgument('authorize', 'tool', tool, aName);
+    checkOptions<AuthorizeOptions>('authorize', options, { approval: aReason });
+
+    const description = `the input of the tool ${tool}`;
+    const data = acceptPayload({ tool, input: input ?? null, approval: options.approval }, description);
+    const decision = options[DECISION];
+    const needsApproval = options.approval !== undefined;
+
+    const begin: BeginOperation = async (operation) => {
+      const { flow, blobs } = environment();
+      if (decision?.denial !== undefined) {
+        const value = await storePayload(blobs, { denial: decision.denial.toWellFormed() }, description);
+        return void execution.send({ do: 'store', ...operation, value }, JSON.stringify(value).length);
+      }
+      if (flow === undefined || !(needsApproval || flow.holds?.(agent, TOOL_TYPE, data) === true)) {
+        return void execution.send({ do: 'store', ...operation });
+      }
+
+      const stored = await storePayload(blobs, data, description);
+      void execution.send({ do: 'stage', at: operation.at, list: [stored] }, JSON.stringify(stored).length);
+      void execution.send({ do: 'call', ...operation, type: TOOL_TYPE, concurrency: 1 });
+    };
+
+    const decode = ({ value, error }: Ending): unknown => {
+      if (value != null && decision !== undefined) return this.#load(value, description, toDecision);
+      if (error === undefined) return { allowed: true };
+      if (error.reason !== 'denied') throw errorFrom(error);
+      return { allowed: false, reason: error.message.slice(error.message.indexOf(': ') + 2) };
+    };
+
+    if (decision !== undefined) return execution.start('call', decision.name, begin, decode);
+    return execution.start('call', authorizationName(tool, data), begin, decode, data);
+  }
+
+  #acceptStep(owner: string, name: string, run: StepFunction, options: StepOptions | undefined): StepOptions {
+    this.steps.checkCaller(owner);
+    checkArgument(owner, 'name', name, aName);
+    checkArgument(owner, 'run', run, is.function);
+    if (options === undefined) return NO_OPTIONS;
+    checkOptions<StepOptions>(owner, options, STEP_RULES);
+    const { timeoutMs, reserve, ...others } = options;
+    return {
+      ...others,
+      ...(timeoutMs === undefined ? {} : { timeoutMs: timeLimit(timeoutMs) }),
+      ...(reserve === undefined ? {} : { reserve: { tokens: reserve.tokens ?? 0, usd: reserve.usd ?? 0 } }),
+    };
+  }
+
+  /**
+   * Returns the group for a new signal wait. If an open wait was already awaited when another operation ended, it has probably
+   * lost a `Promise.race`. The new wait then starts a group of a higher rank, so that it receives the signal first.
+   */
+  #waitGroup(key: string, deliveries: number): WaitGroup {
+    const group = this.#waitGroups.get(key) ?? { rank: 0, open: [] };
+    group.open = group.open.filter(({ state }) => state === 'open');
+    const next = group.open.some(({ awaitedAt = Infinity }) => awaitedAt < deliveries)
+      ? { rank: group.rank + 1, open: [] }
+      : group;
+    this.#waitGroups.set(key, next);
+    return next;
+  }
+
+  /** Starts a sleep or a signal wait. A wait that starts again keeps its deadline. */
+  #wait(kind: 'sleep' | 'signal', name: string, timing: () => WaitTiming, decode: (ending: Ending) => unknown): Promise<unknown> {
+    const { execution } = this.#options;
+    const begin: BeginOperation = async (operation, logged) => {
+      const deadline = logged?.until === undefined ? {} : { until: logged.until };
+      void execution.send({ do: 'wait', ...operation, ...timing(), ...deadline });
+    };
+    return execution.start(kind, name, begin, decode);
+  }
+
+  #checkCall(owner: string, contract: Contract): void {
+    this.steps.checkCaller(owner);
+    checkArgument(owner, 'contract', contract, aContract);
+    const problem = this.#options.environment().flow?.findUncallable(contract) ?? null;
+    if (problem !== null) throw asFinal(new InvalidOptionError(`${owner}: ${problem}`));
+  }
+
+  #call(
+    kind: 'call' | 'callAll',
+    contract: AddressedContract,
+    list: readonly unknown[],
+    concurrency: number,
+    decode: (ending: Ending, parts: readonly Json[]) => unknown,
+  ): Promise<unknown> {
+    const { execution, environment } = this.#options;
+    const description = `the ${contract.type} of a call`;
+    const copies = Array.from(list, (data) => acceptPayload(data, description, contract));
+    // An action or gather is a call with the wrapper contract `MESH_TYPE`. Name the operation after the request inside it.
+    const meshRequest =
+      contract.type === MESH_TYPE
+        ? (copies[0] as unknown as {
+            readonly kind: string;
+            readonly type: string;
+            readonly options: Pick<StepOptions, 'reserve'>;
+          })
+        : undefined;
+    const reserve = meshRequest?.options.reserve;
+    const workIds =
+      contract.to === undefined
+        ? this.#causedWork?.next('call', contract, copies)
+        : this.#causedWork && [this.#causedWork.forward()];
+
+    const begin: BeginOperation = async (operation, logged) => {
+      const { flow, blobs } = environment();
+      if (flow?.hasBudget === true && !(await this.steps.admit(operation, reserve && { reserve }))) return;
+
+      // After a retry, the log has the results that the call has already received (`parts`), and the ids of the callees that
+      // failed or were cancelled (`left`). The former are skipped, and the latter continue from their stored steps.
+      const isRepeated = logged?.parts !== undefined || logged?.left !== undefined || workIds !== undefined;
+      const staged: Json[] = [];
+      for (const [index, copy] of copies.entries()) {
+        if (logged?.parts?.[index] !== undefined) continue;
+        const data = staysInline(copy, contract) ? copy : await storePayload(blobs, copy, description, contract);
+        const id = logged?.left?.get(index);
+        const work = this.#withSalt(workIds?.[index], operation);
+        staged.push(isRepeated ? ({ index, data, ...(id === undefined ? {} : { id }), ...work } satisfies RepeatedCall) : data);
+      }
+
+      for (const { part, chars } of splitIntoParts(staged)) {
+        void execution.send({ do: 'stage', at: operation.at, list: part }, chars);
+      }
+      void execution.send({
+        do: 'call',
+        ...operation,
+        ...(meshRequest && { type: MESH_TYPE }),
+        ...(reserve && { reserve }),
+        ...(contract.to && { to: contract.to }),
+        concurrency,
+        ...(isRepeated ? { isRepeated } : {}),
+      });
+    };
+
+    const decodeEnding: DecodeEnding = (ending, parts) => {
+      if (ending.error !== undefined) throw errorFrom(ending.error);
+      return decode(ending, parts);
+    };
+
+    return execution.start(
+      kind,
+      meshRequest === undefined ? contract.type : `${meshRequest.kind} ${meshRequest.type}`,
+      begin,
+      decodeEnding,
+      kind === 'call' ? copies[0] : copies,
+    );
+  }
+
+  /** A message that a retry from an earlier step sends again is new work. */
+  #withSalt(workId: string | undefined, operation: Operation): { readonly workId?: string } {
+    if (workId === undefined) return {};
+    const { payload, execution } = this.#options;
+    const salt = execution.log.salt(operation, payload.repeat);
+    return { workId: salt === undefined ? workId : deriveWorkId(workId, salt) };
+  }
+
+  #load(stored: Json, description: string, then: (value: Json) => unknown): unknown {
+    return referencedBlob(stored) === null
+      ? then(stored)
+      : loadPayload(this.#options.environment().blobs, stored, description).then(then);
+  }
+}
+
+function toDecision(stored: Json): Decision {
+  const { denial, input = null } = stored as { readonly denial?: string; readonly input?: Json };
+  return denial === undefined ? { allowed: true, approved: { input } } : { allowed: false, reason: denial };
+}
+
+/** Splits a list into parts that each fit into one request to the actor. */
+export function splitIntoParts(list: readonly Json[]): { readonly part: Json[]; chars: number }[] {
+  const parts: { readonly part: Json[]; chars: number }[] = [];
+  for (const value of list) {
+    const chars = JSON.stringify(value).length;
+    const last = parts.at(-1);
+    if (last === undefined || last.part.length >= STAGED_ITEMS_MAX || last.chars + chars > STAGED_CHARS_MAX) {
+      parts.push({ part: [value], chars });
+    } else {
+      last.part.push(value);
+      last.chars += chars;
+    }
+  }
+  return parts;
+}
+
+/** Deterministic random data: 64 hexadecimal digits that depend only on the key and the number of the draw. */
+export function deterministicHex(idempotencyKey: string, number: number): string {
+  return sha256Hex(`${idempotencyKey} ${number}`);
+}
+
+/** Rounds a duration up to whole milliseconds. Returns null if it is so long that it counts as no limit. */
+function waitMs(ms: number): number | null {
+  return ms > WAIT_MS_MAX ? null : Math.max(0, Math.ceil(ms));
+}

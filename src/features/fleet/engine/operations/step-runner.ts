@@ -1,0 +1,551 @@
+/**
+ * Runs the steps (`ctx.step`) of one run (one call) of a handler: derives their idempotency keys, applies their retries, timeouts
+ * and budget reservations, and stores their results.
+ *
+ * - `execution` replays stored results and sends requests to the flow actor.
+ * - `publisher` handles what a step streams with `ctx.write`.
+ * - A *note* is a journal record about a running step. It lets the message's timeline show the step before it ends.
+ * - A *compensation* is an undo step from `ctx.onAbort`.
+ * - `payload.named` is false only for a message that started under an older record format, which numbered steps by position.
+ * - `payload.repeat` is a salt. It gives the steps new keys when a dead letter is retried from a given step.
+ */
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
+import {
+  CancelledError,
+  errorMessage,
+  InvalidOptionError,
+  type Json,
+  seededRandom,
+  StorageError,
+  TimeoutError,
+} from '../../../../core/kernel/index.ts';
+import { referencedBlob } from '../../../../core/protocol/index.ts';
+import { nextRetry, type RetryPolicy } from '../../../../core/structures/retry.ts';
+import type { Step, StepOptions } from '../definition/context.ts';
+import {
+  type AgentPayload,
+  isSharedResult,
+  type LoggedOperation,
+  type ModelNote,
+  type Operation,
+  type StepNote,
+  type StoredError,
+} from '../core/index.ts';
+import type { BudgetRequest } from '../core/handlers/steps.ts';
+import type { CallEstimate } from '../core/limits/budgets.ts';
+import { type SettleCall, StepBudget } from './step-budget.ts';
+import type { BeginOperation } from '../execution/execution-types.ts';
+import type { Execution } from '../execution/execution.ts';
+import { asFinal, errorFrom, isFinal, isStorageFailure, NonRetryableError, showsOutage, storedError } from '../failures.ts';
+import { type MapItem, placeInTool, type ToolScope } from './map-items.ts';
+import { loadPayload, storePayload, textStaysInline } from '../storage/payloads.ts';
+import { currentBranch, unrecorded } from '../inference.ts';
+import type { Publisher, StepOutput } from '../streams/publisher.ts';
+import { retryPolicy } from '../definition/retry-options.ts';
+import type { RunEnvironment } from '../execution/run-environment.ts';
+import { withSignal } from '../execution/run-signal.ts';
+import type { RunSpending, SpendingStep } from '../spending/run-spending.ts';
+import { decodeValue, encodeValue, readableValue } from '../storage/values.ts';
+
+const LEDGER_CHARS_MAX = 4_096; // for the result of one step
+const LEDGER_RESULTS_MAX = 32;
+const CONTENDED_MS = 200; // the longest random pause after another node has reserved the same part of a budget
+// A step that runs this long gets a note; a quicker step appears in the timeline when it ends, and costs no further commit.
+const NOTED_AFTER_MS = 1_000;
+const NOTED_CHARS_MAX = 60_000;
+
+export type StepFunction = (step: Step) => unknown;
+
+/** The step whose function is running. */
+export interface StepScope extends SpendingStep {
+  readonly runner: StepRunner;
+  readonly name: string;
+  readonly step: Step;
+  readonly output: StepOutput;
+  /** How many deterministic random values the step has drawn. */
+  draws: number;
+  readonly spending: RunSpending;
+}
+
+export interface StepRunnerOptions {
+  readonly execution: Execution;
+  readonly publisher: Publisher;
+  readonly spending: RunSpending;
+  readonly environment: () => RunEnvironment;
+  readonly payload: Pick<AgentPayload, 'named' | 'repeat' | 'run'>;
+  /** The idempotency key of the message. */
+  readonly idempotencyKey: string;
+  /** The retry policy of the agent. */
+  readonly retry: RetryPolicy;
+  readonly sleep: (ms: number) => Promise<unknown>;
+}
+
+/** How one step runs. */
+interface StepPlan extends StepOptions {
+  readonly name: string;
+  readonly run: StepFunction;
+  readonly idempotencyKey: string;
+  /** The step's own retry policy, or null if the step is only retried together with its handler. */
+  readonly retry: RetryPolicy | null;
+  /** The asynchronous context of the step's caller. Later attempts are started by the runtime, outside that context. */
+  readonly caller: AsyncResource;
+  /** Under the older record format: the failed attempts that are stored as earlier operations. */
+  readonly earlierFailures?: number;
+}
+
+const stepScopes = new AsyncLocalStorage<StepScope>();
+
+/**
+ * Records the input of the running step for its timeline. The input is left out in a flow with encrypted fields, whose values it
+ * could contain.
+ */
+export function noteStepInput(input: (() => unknown) | undefined, model?: ModelNote): void {
+  const scope = stepScopes.getStore();
+  scope?.runner.note({ at: scope.output.at, name: scope.name, tookMs: 0, ...(model && { model }) }, input);
+}
+
+/** Makes the message a dead letter at the running step, with an error that neither the step nor the handler can catch. */
+export function failRunningStep(error: Error): void {
+  const scope = stepScopes.getStore();
+  scope?.runner.fail(error, { at: scope.output.at, kind: 'step', name: scope.name });
+}
+
+/** The step in whose asynchronous context the caller is, even if it has ended. */
+export function currentScope(): StepScope | undefined {
+  return stepScopes.getStore();
+}
+
+/** The step whose function is running, and its position in the step log. */
+export function runningStep(): { readonly step: Step; readonly at: number } | undefined {
+  const scope = stepScopes.getStore();
+  return scope?.output.isOpen === true ? { step: scope.step, at: scope.output.at } : undefined;
+}
+
+/**
+ * Reserves for a model call inside the running step, and waits until the budgets have room. The reservation ends with the step at
+ * the latest. Outside a step, without a budget, or if the step has reserved for itself, this does nothing.
+ */
+export async function reserveInStep(estimate: () => CallEstimate, signal?: AbortSignal): Promise<SettleCall> {
+  const scope = stepScopes.getStore();
+  if (scope?.budget === undefined) return () => {};
+  return await scope.budget.reserveCall(
+    estimate,
+    AbortSignal.any([scope.step.signal, ...(signal === undefined ? [] : [signal])]),
+  );
+}
+
+const refusingSteps = new WeakSet<Step>();
+
+/** Whether the step's function has tried an operation that cannot be used inside a step, even if it caught the error. */
+export function hasRefusedOperation(step: Step): boolean {
+  return refusingSteps.has(step);
+}
+
+/** Whether the running step's own code has called `ctx.spend`. */
+export function hasReportedSpend(): boolean {
+  return stepScopes.getStore()?.reported !== undefined;
+}
+
+export class StepRunner {
+  /** The results that steps have asked to be recorded in the ledger. */
+  readonly results: { readonly step: string; readonly value: Json }[] = [];
+  /** The number of steps whose function is running. */
+  running = 0;
+  /** Set while the marker that `ctx.patched` writes to the step log is being stored. Steps wait for it before they start. */
+  barrier: Promise<unknown> | null = null;
+  readonly #options: StepRunnerOptions;
+  /** How many steps of each name and branch were started. */
+  readonly #counts = new Map<string, number>();
+  #attemptCount = 0;
+  /** The number of running steps that only wait for a budget. */
+  #waiting = 0;
+
+  constructor(options: StepRunnerOptions) {
+    this.#options = options;
+  }
+
+  get scope(): StepScope | null {
+    const scope = stepScopes.getStore();
+    return scope?.runner === this ? scope : null;
+  }
+
+  /**
+   * Throws if called inside a step. A stored step does not run again, so whatever it did to the context would be missing from
+   * later runs.
+   */
+  rejectInsideStep(description: string): void {
+    const { scope } = this;
+    if (scope === null) return;
+    refusingSteps.add(scope.step);
+    throw asFinal(new InvalidOptionError(`${description} cannot be used inside step "${scope.name}": move it after the step`));
+  }
+
+  /** Throws unless `method` may start an operation here: outside steps, and inside an item only on the item's context. */
+  checkCaller(method: string): void {
+    this.rejectInsideStep(method);
+    this.#options.execution.items.rejectOuterContext(method);
+  }
+
+  /** Starts a step. For a compensation, `compensation` is its position in the step log. */
+  start(name: string, run: StepFunction, options: StepOptions, compensation?: Pick<Operation, 'at' | 'item'>): Promise<unknown> {
+    const { maxAttempts, backoff } = options;
+    for (const skipped of this.#options.execution.skippedSteps?.splice(0) ?? []) {
+      this.#keyFor(skipped.name, skipped.branch, undefined, skipped.owner);
+    }
+
+    const { current: item, tool } = this.#options.execution.items;
+    const branch = compensation === undefined && item === undefined ? currentBranch() : '';
+    const retry =
+      maxAttempts === undefined && backoff === undefined ? null : retryPolicy(this.#options.retry, maxAttempts, backoff);
+    const caller = new AsyncResource('SkeinStep');
+    const plan = {
+      name,
+      run,
+      retry,
+      caller,
+      idempotencyKey: this.#keyFor(name, branch ?? '', compensation, item, tool),
+      ...options,
+    };
+
+    const retriesInPlace = this.#options.payload.named === true || compensation !== undefined || item !== undefined;
+    if (retry === null || retriesInPlace) return this.#start(plan, branch, compensation);
+    const result = this.#startWithSleeps(plan, retry, 0);
+    result.catch(() => {}); // the handler may never await it
+    return result;
+  }
+
+  /**
+   * Asks the actor whether the budgets allow the operation to start, and resolves with the answer. The actor refuses by pausing
+   * or failing the operation in the step log. In a cluster, a reservation must also be confirmed against those of other nodes.
+   */
+  async admit(operation: Operation, request: BudgetRequest = {}): Promise<boolean> {
+    const { execution, environment } = this.#options;
+    const pauses = (): number => execution.log.operations.get(operation.at)?.pauses ?? 0;
+    const before = pauses();
+    await execution.send({ do: 'admit', ...operation, ...request });
+    if (execution.isAbandoned(operation.at)) return false;
+    if (execution.isOver || pauses() > before || execution.log.operations.get(operation.at)?.state === 'ended') return false;
+    const { reserve, ceiling } = request;
+    if ((reserve ?? ceiling) === undefined || (await environment().flow?.confirmReservation?.(ceiling)) !== false) {
+      return !execution.isOver;
+    }
+    void execution.send({ do: 'pause', ...operation, ms: Math.ceil(Math.random() * CONTENDED_MS) });
+    return false;
+  }
+
+  fail(error: Error, operation: Operation): void {
+    this.#options.execution.fail(error, operation);
+  }
+
+  /** Sends a note for the step's timeline. The step does not wait for it, and ignores its failure. */
+  note(note: Omit<StepNote, 'do'>, input?: () => unknown): void {
+    const { flow, io } = this.#options.environment();
+    if (flow?.isSimulated !== false || io.signal.aborted || this.#options.execution.isOver) return;
+    const text = input === undefined || flow.hasEncrypted ? '' : notedText(input);
+    const { model } = note;
+    // The hash of a prompt that is not recorded would confirm a guess of it.
+    const rest = text ? { input: text } : model && { model: { name: model.name, thread: model.thread, earlier: model.earlier } };
+    void unrecorded(() => flow.link.request({ do: 'note', ...note, ...rest }, text.length).catch(() => {}));
+  }
+
+  /**
+   * The idempotency key of a step. Its number counts only the earlier steps with the same name and branch, item or tool call. The key
+   * therefore stays the same when other steps are added before it, or start in another order.
+   */
+  #keyFor(
+    name: string,
+    branch: string,
+    compensation: Pick<Operation, 'item'> | undefined,
+    item: MapItem | undefined,
+    tool?: ToolScope,
+  ): string {
+    const { idempotencyKey, payload, execution } = this.#options;
+    const stableName = name === tool?.stepName ? tool.name : name;
+    const label = `${stableName.replaceAll(/[^\w.-]/g, '_').slice(0, 32)}${compensation === undefined ? '' : '~abort'}`;
+    if (payload.named !== true && compensation === undefined && item === undefined) {
+      return `${idempotencyKey}/${execution.started.size}-${label}`;
+    }
+    const place = item === undefined ? branch : `k${item.id}${compensation === undefined ? '' : `.${compensation.item!.index}`}`;
+    const qualifier = tool === undefined ? place : placeInTool(tool, branch);
+    const qualifiedLabel = qualifier === '' ? label : `${label}~${qualifier}`;
+    const count = this.#counts.get(qualifiedLabel) ?? 0;
+    this.#counts.set(qualifiedLabel, count + 1);
+    return `${idempotencyKey}/${count}-${qualifiedLabel}`;
+  }
+
+  /** Gives a step that a retry repeats a new idempotency key. */
+  #withSalt(plan: StepPlan, operation: Operation): StepPlan {
+    const { payload, execution } = this.#options;
+    const salt = payload.repeat === undefined ? undefined : execution.log.salt(operation, payload.repeat);
+    return salt === undefined ? plan : { ...plan, idempotencyKey: `${plan.idempotencyKey}~${salt.slice(-12)}` };
+  }
+
+  /**
+   * Retries a step of a message that started under the older record format. There, each attempt and each backoff is a separate
+   * operation in the step log.
+   */
+  #startWithSleeps(plan: StepPlan, retry: RetryPolicy, failures: number): Promise<unknown> {
+    if (failures + 1 >= retry.triesMax) {
+      return this.#start({ ...plan, retry: { ...retry, triesMax: 1 }, earlierFailures: failures });
+    }
+    return this.#start({ ...plan, retry: null, earlierFailures: failures }).catch(async (error: unknown) => {
+      if (isFinal(error)) throw error;
+      await this.#options.sleep(pauseBeforeRetry(plan.idempotencyKey, retry, failures, storedError(error))!);
+      return this.#startWithSleeps(plan, retry, failures + 1);
+    });
+  }
+
+  #start(plan: StepPlan, branch?: string | null, at?: Pick<Operation, 'at' | 'item'>): Promise<unknown> {
+    const { execution, environment } = this.#options;
+    const { name } = plan;
+    // The result is stored as text, so that every run sees the fields in the order in which the step returned them.
+    const parse = (text: Json): unknown => {
+      const isRecorded =
+        plan.ledger === true && (text as string).length <= LEDGER_CHARS_MAX && this.results.length < LEDGER_RESULTS_MAX;
+      if (isRecorded) this.results.push({ step: name, value: readableValue(JSON.parse(text as string)) as Json });
+      return decodeValue(JSON.parse(text as string) as Json);
+    };
+
+    const decode = ({ value, error }: { readonly value?: Json; readonly error?: StoredError }): unknown => {
+      if (error !== undefined) throw errorFrom(error);
+      if (value === undefined) return undefined;
+      if (isSharedResult(value)) {
+        throw new StorageError(`cannot read ${resultName(name)}: an earlier step's record is damaged; run skein verify`);
+      }
+      return referencedBlob(value) === null
+        ? parse(value)
+        : loadPayload(environment().blobs, value, resultName(name)).then(parse);
+    };
+
+    const begin: BeginOperation = (operation, logged) =>
+      plan.caller.runInAsyncScope(() => this.#attempt(this.#withSalt(plan, operation), operation, logged));
+    return execution.start('step', name, begin, decode, plan.run, branch, at);
+  }
+
+  #countWaiting(onlyWaits: boolean): void {
+    this.#waiting += onlyWaits ? 1 : -1;
+    this.#options.environment().io.onBudgetWait?.(() => this.#waiting > 0 && this.#waiting >= this.running);
+  }
+
+  /** Admits an attempt of a step under a budget. Resolves with null if it must not start. */
+  async #admitAttempt(plan: StepPlan, operation: Operation, environment: RunEnvironment): Promise<StepBudget | null> {
+    const { execution, payload } = this.#options;
+    const id = `${payload.run}-${(this.#attemptCount += 1)}`;
+    // An exhausted budget would never let a suspended step continue, so an optional one reserves inside its function.
+    if (plan.isOptional === true) return new StepBudget(id, false, execution, environment);
+
+    const { reserve } = plan;
+    const { ceiling, expected = reserve, details = {} } = plan.estimate?.() ?? {};
+    // A metered agent commits its spending while it works.
+    const pending = environment.flow?.plan.isMetered === true ? undefined : expected && { id, expected, details };
+    const budget = new StepBudget(id, pending !== undefined, execution, environment);
+    const amount = reserve === undefined ? ceiling && { ceiling } : { reserve };
+    if (await this.admit(operation, { ...amount, ...(pending && { pending }) })) return budget;
+    budget.end(false);
+    return null;
+  }
+
+  /** Runs one attempt of a step. It then sends the actor the result, the error, or the pause before the next attempt. */
+  async #attempt(plan: StepPlan, operation: Operation, logged: LoggedOperation | undefined): Promise<void> {
+    const { execution, publisher } = this.#options;
+    const environment = this.#options.environment();
+    const { flow } = environment;
+    const { idempotencyKey, retry } = plan;
+
+    const description = resultName(plan.name);
+    // An earlier run may have finished the step without getting its commit confirmed. That result is sent again, and the step
+    // does not run.
+    let result = flow?.unstored.get(idempotencyKey);
+    let tookMs = 0;
+    let hasWritten = false;
+    if (result === undefined) {
+      // The reservation can share the commit that the barrier waits for.
+      const budget = flow?.hasBudget === true ? await this.#admitAttempt(plan, operation, environment) : undefined;
+      if (this.barrier !== null) await this.barrier;
+      if (execution.items.tool !== undefined) await execution.items.tool.stored;
+      if (budget === null || execution.isOver) return budget?.end(false);
+      budget?.waitListeners.push((onlyWaits) => this.#countWaiting(onlyWaits));
+
+      let value: unknown;
+      const attempt = (plan.earlierFailures ?? 0) + (logged?.failedAttempts ?? 0) + 1;
+      const output: StepOutput = { at: operation.at, isOpen: true, hasWritten: false };
+      const startedAt = environment.now();
+      const elapsed = (): number => Math.max(0, environment.now() - startedAt);
+      const note = (): void => this.note({ at: operation.at, name: plan.name, tookMs: elapsed() });
+      const noteTimer = flow?.isSimulated === false ? setTimeout(note, NOTED_AFTER_MS).unref() : undefined;
+      const scopes: StepScope[] = [];
+
+      this.running += 1;
+      try {
+        value = await this.#callStepFunction(plan, attempt, environment, output, budget, scopes);
+        for (const scope of scopes) scope.spending.endStep(scope, true);
+        budget?.end(false);
+        tookMs = elapsed();
+      } catch (thrown) {
+        budget?.end(environment.io.signal.aborted || execution.isAbandoned(operation.at));
+        for (const scope of scopes) scope.spending.endStep(scope, false);
+        tookMs = elapsed();
+        // Keep what a cancelled step has written, like the partial answer of a chat that the user has stopped.
+        if (environment.io.signal.aborted) output.isOpen = false;
+        else publisher.endStep(output, false);
+        if (output.hasWritten && !execution.isOver) await publisher.flush();
+        if (execution.isOver) return;
+
+        const isModelCall = plan.estimate !== undefined || scopes.some(({ calls }) => calls !== undefined);
+        const error =
+          plan.shouldRetry === undefined
+            ? {
+                ...storedError(thrown),
+                ...(retry === null && !isModelCall && showsOutage(thrown) && { isOutage: true as const }),
+              }
+            : await classifyError(plan, thrown);
+        const failures = logged?.failures ?? 0;
+        const ms = retry === null || error.isFinal === true ? null : pauseBeforeRetry(idempotencyKey, retry, failures, error);
+        if (ms !== null) {
+          void execution.send({ do: 'pause', ...operation, ms, error, attempt: failures + 1, tookMs }, errorChars(error));
+        } else {
+          void execution.send(
+            { do: 'store', ...operation, tookMs, error: retry === null ? error : { ...error, isExhausted: true } },
+            errorChars(error),
+          );
+        }
+        return;
+      } finally {
+        clearTimeout(noteTimer);
+        this.running -= 1;
+      }
+
+      try {
+        result = value === undefined ? null : JSON.stringify(encodeValue(value, description));
+      } catch (error) {
+        // The step's function succeeded, so the handler must not see this as a failed step.
+        return execution.fail(error, operation);
+      }
+      if (!publisher.endStep(output, true)) return execution.failAttempt(new Error('a later run has repeated this step'));
+      flow?.unstored.set(idempotencyKey, result);
+      hasWritten = output.hasWritten;
+    }
+
+    let stored: Json = result;
+    let chars = result?.length ?? 0;
+    if (result !== null && !textStaysInline(result)) {
+      stored = await storePayload(environment.blobs, result, description);
+      chars = 0;
+    } else if (result !== null && flow?.mayShareValues() === true) {
+      stored = execution.log.values.share(result);
+    }
+
+    const request = { do: 'store', ...operation, tookMs, ...(stored === null ? {} : { value: stored }) } as const;
+    const send = (): void =>
+      void execution.send(request, chars).then((isDurable) => {
+        if (!isDurable) return;
+        flow?.unstored.delete(idempotencyKey);
+        publisher.stored(operation.at);
+      });
+    if (hasWritten) await publisher.flushWith(send);
+    else send();
+  }
+
+  /** Calls the step's function within its scope, tracing span and time limit. Adds the scope of each call to `scopes`. */
+  #callStepFunction(
+    { name, run, idempotencyKey, timeoutMs, estimate, isOptional }: StepPlan,
+    attempt: number,
+    environment: RunEnvironment,
+    output: StepOutput,
+    budget: StepBudget | undefined,
+    scopes: StepScope[],
+  ): unknown {
+    const timeout = timeoutMs === undefined ? null : new AbortController();
+    let signal: AbortSignal | undefined;
+    const step: Step = withSignal({ idempotencyKey, attempt }, () => {
+      const race = (this.#options.execution.started.get(output.at)!.controller ??= new AbortController());
+      if (this.#options.execution.isAbandoned(output.at)) race.abort(new CancelledError('the step has lost a race'));
+      return (signal ??= AbortSignal.any([
+        environment.signal.signal,
+        race.signal,
+        ...(timeout === null ? [] : [timeout.signal]),
+      ]));
+    });
+
+    const trace = environment.flow?.trace ?? null;
+    const runReserved: StepFunction =
+      isOptional === true && budget !== undefined && estimate !== undefined
+        ? () =>
+            budget.reserveCall(estimate, step.signal, true).then(async (settle) => {
+              try {
+                return await run(step);
+              } finally {
+                settle();
+              }
+            })
+        : run;
+    const scoped = (): unknown => {
+      const scope = { runner: this, name, step, output, budget, draws: 0, spending: this.#options.spending };
+      scopes.push(scope);
+      return stepScopes.run(scope, runReserved, step);
+    };
+    const call = (): Promise<unknown> =>
+      environment.retryOnStorageFailure(() => (trace === null ? scoped() : trace.step(name, scoped)), isStorageFailure);
+    if (timeout === null) return call();
+
+    const restore = environment.extend(timeoutMs!);
+    const { promise: timedOut, reject } = Promise.withResolvers<never>();
+    const expire = (): void => {
+      const error = new TimeoutError(`step "${name}" did not finish within ${timeoutMs} ms`);
+      reject(error);
+      timeout.abort(error);
+      budget?.end(true);
+    };
+
+    let cancel: (() => void) | undefined;
+    const setTimerRunning = (isRunning: boolean): void => {
+      cancel?.();
+      cancel = isRunning && timeoutMs !== Infinity ? environment.after(timeoutMs!, expire) : undefined;
+    };
+    setTimerRunning(true);
+    budget?.waitListeners.push((onlyWaits) => setTimerRunning(!onlyWaits && output.isOpen));
+
+    return Promise.race([call(), timedOut]).finally(() => {
+      cancel?.();
+      restore();
+    });
+  }
+}
+
+/** The stored form of what a step threw, which is final unless the step's `shouldRetry` accepts it. */
+async function classifyError({ name, shouldRetry }: StepPlan, thrown: unknown): Promise<StoredError> {
+  const error = storedError(thrown);
+  try {
+    return error.isFinal === true || (await shouldRetry!(thrown)) ? error : { ...error, isFinal: true };
+  } catch (problem) {
+    const message = `the shouldRetry of step "${name}" threw: ${errorMessage(problem)}`;
+    return storedError(new NonRetryableError(message, { cause: thrown }));
+  }
+}
+
+/**
+ * The backoff before the step's next attempt, or null if its attempts are used up. `failures` does not count the current failure.
+ */
+function pauseBeforeRetry(key: string, retry: RetryPolicy, failures: number, { retryAfterMs }: StoredError): number | null {
+  const failure = { failures: failures + 1, now: 0, deadline: Infinity, retryAfterMs: retryAfterMs ?? null };
+  const next = nextRetry(retry, failure, seededRandom(`${key} ${failures}`));
+  return next.ok ? next.waitMs : null;
+}
+
+/** The input as JSON text, or an empty string if it cannot be serialized. */
+function notedText(input: () => unknown): string {
+  try {
+    const text = JSON.stringify(input()) ?? '';
+    return text.length <= NOTED_CHARS_MAX ? text : `"The input has ${text.length} characters, which is too long to record."`;
+  } catch {
+    return '';
+  }
+}
+
+function resultName(step: string): string {
+  return `the result of step "${step}"`;
+}
+
+function errorChars(error: StoredError): number {
+  return JSON.stringify(error).length;
+}

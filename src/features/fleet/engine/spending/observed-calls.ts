@@ -1,0 +1,229 @@
+/**
+ * Reserves for and counts the model calls that the code of a step, a tool or a guardrail makes by itself. `ai-sdk-calls.ts` and
+ * `openai-agents-calls.ts` notice them. A provider's request that nothing accounts for gives a warning.
+ */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { errorMessage } from '../../../../core/kernel/index.ts';
+import type { ModelSource } from '../../../../shared/llm/model-prices.ts';
+import type { SpendReport } from '../definition/context.ts';
+import { asObserved, type CallUsage, describeReport, modelSpend, type ModelUsage, type TokenPrice } from '../definition/usage.ts';
+import { NonRetryableError } from '../failures.ts';
+import { currentScope, hasReportedSpend, reserveInStep, runningStep } from '../operations/step-runner.ts';
+import { CallEstimator } from './call-estimates.ts';
+import { warnOncePerProcess } from './warnings.ts';
+
+/** The run that the calls are charged to. */
+export interface UsageAccount {
+  readonly spend: (report: SpendReport) => void;
+  readonly findPrice: (model: string) => TokenPrice | undefined;
+  /** The error for a model without a price, if a budget in dollars needs one. */
+  readonly missingPrice: (model: string) => Error | undefined;
+  /** Ends the run. The SDKs would pass a tool's error to the model. */
+  readonly fail: (error: Error) => void;
+  readonly warn: (message: string) => void;
+}
+
+export interface ObservedRequest extends ModelSource {
+  readonly prompt: unknown;
+  readonly maxOutputTokens?: number | undefined;
+}
+
+/** A call that has started. Only the first use of `end` or `fail` counts. */
+export interface OpenCall {
+  /** `model` replaces the request's. */
+  readonly end: (usage: CallUsage, model?: string) => void;
+  /** A call that the provider bills is charged an estimate. */
+  readonly fail: (isBilled: boolean) => void;
+}
+
+/** Null inside a request that is counted elsewhere. */
+const observers = new AsyncLocalStorage<ObservedCalls | null>();
+
+/** The observer of the running tool or guardrail, or else of the running step. */
+export function currentObserver(): ObservedCalls | undefined {
+  const own = observers.getStore();
+  if (own !== undefined) return own ?? undefined;
+  const scope = currentScope();
+  if (scope?.calls instanceof ObservedCalls) return scope.calls;
+  if (scope === undefined || scope.hasEnded === true) return undefined;
+  return (scope.calls = new ObservedCalls(`the step ${scope.name}`, false, {
+    spend: (report) => scope.spending.defer(scope, report),
+    findPrice: () => undefined,
+    missingPrice: () => undefined,
+    fail: () => {},
+    warn: scope.budget === undefined ? () => {} : warnOncePerProcess,
+  }));
+}
+
+/** Makes a request that the caller counts itself. A model may be implemented with the AI SDK, which would report it again. */
+export function unobserved<T>(request: () => T): T {
+  return observers.run(null, request);
+}
+
+/** Whether a request that failed with this error was probably processed: it was cut off, or its response was unusable. */
+export function isBilled(error: unknown): boolean {
+  const { name, statusCode, status = statusCode } = Object(error) as Record<string, unknown>;
+  return typeof status === 'number' ? status < 300 : /Abort|Timeout/.test(`${String(name)} ${error?.constructor?.name}`);
+}
+
+/** The calls of one attempt. */
+export class ObservedCalls {
+  readonly account: UsageAccount;
+  /** Whether an adapter runs the code, as a tool or a guardrail. */
+  readonly isTool: boolean;
+  /** The models for which the tool has called `reportUsage`. */
+  readonly reportedModels: Set<string> = new Set();
+  /** By the AI SDK's call id. */
+  readonly open: Map<string, OpenCall> = new Map();
+  readonly #name: string;
+  /** The `callKey` of each response that `durable` has counted, and the AI SDK has not reported yet. */
+  readonly #durableCalls: string[] = [];
+  /** The functions that release the open reservations, each with its model. */
+  readonly #reservations = new Map<() => void, string>();
+  /** They run when the attempt ends, because until then it can still report a cost itself. */
+  readonly #checks: (() => void)[] = [];
+  /** The successful requests of the SDKs' providers, minus the calls that were observed. */
+  #unobservedRequests = 0;
+
+  /** `name` stands for the code in warnings. */
+  constructor(name: string, isTool: boolean, account: UsageAccount) {
+    this.#name = name;
+    this.isTool = isTool;
+    this.account = account;
+  }
+
+  async run<T>(code: () => T): Promise<Awaited<T>> {
+    try {
+      return await observers.run(this, code);
+    } finally {
+      this.end();
+    }
+  }
+
+  /** Waits until the budgets have room for the call. One that is nested in another call would wait for that call forever. */
+  async start(request: ObservedRequest, isNested = false): Promise<OpenCall> {
+    const owner = currentScope()?.spending.environment().flow?.runtime ?? this;
+    const estimator = new CallEstimator(owner, { ...request, price: this.#findPrice(request.model).price });
+    const settle = isNested ? (): void => {} : await reserve(estimator);
+    this.#reservations.set(settle, request.model);
+
+    let isOpen = true;
+    const close = AsyncLocalStorage.bind((charge: () => void): void => {
+      if (!isOpen) return;
+      isOpen = false;
+      try {
+        charge();
+      } catch (error) {
+        this.warn(request.model, `with usage that cannot be counted (${errorMessage(error)})`);
+      }
+      this.#reservations.delete(settle);
+      settle();
+    });
+    return {
+      end: (usage, model = request.model) =>
+        close(() => {
+          this.observe({ ...request, model }, usage);
+          estimator.learn(usage);
+        }),
+      fail: (wasBilled) =>
+        close(() => {
+          if (wasBilled && this.#reservations.has(settle)) this.observe(request, estimator.usage(0), true);
+        }),
+    };
+  }
+
+  /** Notes that `durable` reserves for and counts a call that the AI SDK has started. Middleware may have renamed its model. */
+  handOver(model: string): void {
+    const isRenamed = ![...this.#reservations.values()].includes(model);
+    for (const [settle, reserved] of this.#reservations) {
+      if (reserved !== model && !isRenamed) continue;
+      this.#reservations.delete(settle);
+      settle();
+    }
+  }
+
+  /** Notes that the AI SDK is going to report a response which `durable` has counted. */
+  expectCounted(model: string, usage: ModelUsage): void {
+    this.#durableCalls.push(callKey(model, usage));
+  }
+
+  observe(source: ModelSource, usage: CallUsage, isEstimate = false): void {
+    const { model } = source;
+    const index = this.#durableCalls.indexOf(callKey(model, usage));
+    if (index >= 0) return void this.#durableCalls.splice(index, 1);
+    this.#unobservedRequests -= 1;
+    // A replay skips `ctx.spend` outside steps by its position, so such a call cannot be charged.
+    if (this.isTool && runningStep() === undefined) {
+      return this.warn(model, 'outside a step, so each replay repeats it uncounted; use durable or ctx.step');
+    }
+
+    const { price, error } = this.#findPrice(model);
+    const report = modelSpend(usage, { ...source, price }, isEstimate);
+    if (report.tokens === 0) {
+      return this.#unlessReported(() => {
+        if (!this.reportedModels.has(model)) this.warn(model, `without usage in tokens; count the call with ${this.#remedy}`);
+      });
+    }
+    this.account.spend(asObserved(report));
+    const problem = error ?? (isEstimate || describeReport(report).isPriced ? undefined : this.account.missingPrice(model));
+    if (problem !== undefined) this.#unlessReported(() => this.account.fail(problem));
+  }
+
+  /** Notes a request of an SDK's provider. Call the result if it succeeds. */
+  startRequest(isAiSdk: boolean): (() => void) | undefined {
+    if (this.isTool && !isAiSdk) return undefined;
+    const call = isAiSdk
+      ? 'an AI SDK call that budgets do not count, such as a plain generateImage or one without the global telemetry; use durable'
+      : 'a call with another copy of the OpenAI Agents SDK, which budgets do not count; use durableRun';
+    this.#unlessReported(() => {
+      if (this.#unobservedRequests <= this.#reservations.size || this.reportedModels.size > 0) return;
+      this.account.warn(`${this.#name} makes ${call} or ${this.#remedy}`);
+    });
+    return () => void (this.#unobservedRequests += 1);
+  }
+
+  end(): void {
+    for (const check of this.#checks.splice(0)) check();
+  }
+
+  warn(model: string, problem: string): void {
+    this.account.warn(`${this.#name} calls the model ${model} ${problem}`);
+  }
+
+  get #remedy(): string {
+    return this.isTool ? 'reportUsage' : 'ctx.spend';
+  }
+
+  #findPrice(model: string): { readonly price?: TokenPrice | undefined; readonly error?: Error } {
+    try {
+      return { price: this.account.findPrice(model) };
+    } catch (cause) {
+      return { error: new NonRetryableError(errorMessage(cause), { cause }) };
+    }
+  }
+
+  /** Calls `act` when the attempt ends, unless the running step has used `ctx.spend` by then. */
+  #unlessReported(act: () => void): void {
+    this.#checks.push(
+      AsyncLocalStorage.bind(() => {
+        if (!hasReportedSpend()) act();
+      }),
+    );
+  }
+}
+
+/** A step that was given up may run on, but cannot reserve any more. An SDK would take its abort error for a normal end. */
+async function reserve(estimator: CallEstimator): Promise<() => void> {
+  const scope = currentScope();
+  try {
+    if (scope?.budget !== undefined) scope.step.signal.throwIfAborted();
+    return await reserveInStep(() => estimator.estimate());
+  } catch (cause) {
+    if (scope?.step.signal.aborted !== true) throw cause;
+    throw new Error(`the model was not called, because the step "${scope.name}" was stopped`, { cause });
+  }
+}
+
+export function callKey(model: string, { inputTokens, outputTokens }: ModelUsage): string {
+  return `${inputTokens ?? 0} ${outputTokens ?? 0} ${model}`;
+}

@@ -1,0 +1,67 @@
+/** The questions that a chat asks about its threads (see `core/threads.ts`), and their answers. */
+import type { Attributes, StreamEntry } from '../core/index.ts';
+import { createHash } from 'node:crypto';
+import type { QuestionOf } from '../../../../core/kernel/index.ts';
+import type { Asker } from '../../../../platform/ask.ts';
+
+const SLICE_CHARS = 2_000_000;
+
+/** `user` is a `userKey`, and `key` an ordering key. */
+export interface ThreadQueries {
+  list(query: { agent: string; user: string }): ListedThread[];
+  /** With `isBrief`, the answer has only the first message. Without `hasAllEntries`, it has no entry that `isKept`. */
+  thread(query: { agent: string; key: string; user: string; hasAllEntries?: boolean; isBrief?: boolean }): Thread;
+  stream(query: { agent: string; key: string; id: string }): StreamEntry[];
+}
+
+export type ThreadQuery = QuestionOf<ThreadQueries, keyof ThreadQueries, 'read'>;
+
+/** A range of an answer's JSON text, with the length and the hash of the whole. */
+export type ThreadSlice = Readonly<{ text: string; length: number; hash: string }>;
+
+export type ReadThreads = Asker<ThreadQueries, 'read'>;
+
+export type ListedThread = Readonly<{ name: string; at: number }>;
+
+export type ThreadMessage = Readonly<{ id: string; at: number; state: string; attributes: Attributes }>;
+
+/** A thread's state is a list with an entry for each message. `isKept` says that a stream of the thread has its content too. */
+export interface ThreadEntry {
+  readonly id: string;
+  readonly isKept?: true;
+}
+
+export interface Thread<Entry extends ThreadEntry = ThreadEntry> {
+  /** The user's messages, oldest first. */
+  readonly messages: readonly ThreadMessage[];
+  readonly entries: readonly Entry[];
+  /** The ids of the entries that are known to be the user's. */
+  readonly own: readonly string[];
+  /** Whether another user has written the state. */
+  readonly isShared: boolean;
+}
+
+/** Deletes messages of a user, a hash, and those of the states that only they wrote. `job` is the same for a repeated request. */
+export type ThreadDeletion = Readonly<{ job: string; user: string; ids: readonly string[]; owners: readonly string[] }>;
+
+/** What a handler can read, by its `ctx.message`. A run without a host has no entry. `flush` stores what it has written. */
+export const runThreads: WeakMap<object, { readonly read: ReadThreads; flush(): Promise<void> | null }> = new WeakMap();
+
+/** Fetches the answer slice by slice. It starts again if the thread changes meanwhile. */
+export async function joinSlices<T>(ask: (from: number) => Promise<ThreadSlice>): Promise<T> {
+  let whole = await ask(0);
+  while (whole.text.length < whole.length) {
+    const next = await ask(whole.text.length);
+    whole = next.hash === whole.hash ? { ...whole, text: whole.text + next.text } : await ask(0);
+  }
+  return JSON.parse(whole.text) as T;
+}
+
+export function sliceAnswer(answer: unknown, from: number): ThreadSlice {
+  const text = JSON.stringify(answer);
+  return {
+    text: text.slice(from, from + SLICE_CHARS),
+    length: text.length,
+    hash: createHash('sha256').update(text).digest('hex'),
+  };
+}

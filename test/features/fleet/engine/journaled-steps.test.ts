@@ -1,0 +1,45 @@
+import { basename, join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
+import { expect, it } from 'vitest';
+import { replay } from '../../../../src/core/host/index.ts';
+import { handlerRequests } from '../../../../src/core/ports/index.ts';
+import { describeFlow } from '../../../../src/features/fleet/engine/definition/description.ts';
+import { agent, defineContract, openFlow, Type } from '../../../../src/entry/index.ts';
+import { journalRows, readJournal, readEntries } from '../../../../src/runtime/embedded/index.ts';
+import { fromHistory, SqliteHistory } from '../../../../src/runtime/embedded/store/history/history.ts';
+import { temporaryDirectory } from '../../../support/temporary.ts';
+
+const Job = defineContract('job', Type.Object({}));
+
+it('journals the result of a step once, and gives it back to readers and to a replay', async () => {
+  const home = temporaryDirectory('steps');
+  const results = ['first-result "quoted" \ud800', { value: 'second-result' }];
+  const work = agent('work', { inputs: [Job] }, async (_, ctx) => {
+    await Promise.all(results.map((result) => ctx.step('ask', () => result)));
+  });
+  const definition = { name: 'shop', inputs: [Job], agents: [work] };
+  const flow = await openFlow({ ...definition, home, record: true });
+  const { id } = await flow.send(Job, {});
+  await flow.settled();
+  await flow.close();
+  const { address } = flow.host;
+  const path = join(home, 'hosts', basename(address), 'store.db');
+
+  const database = new DatabaseSync(path, { readOnly: true });
+  const stored = Buffer.concat([...journalRows(database)].flatMap(({ inputs, writes }) => [inputs, writes])).toString();
+  database.close();
+  expect(stored.match(/\w+-result/g)).toEqual(['first-result', 'second-result']);
+
+  const valuesIn = (inputs) => inputs.flatMap(({ input }) => handlerRequests(input)).map(({ value }) => JSON.parse(value));
+  const history = new SqliteHistory(path);
+  const { inputs } = await fromHistory((done) => history.mentions([id], null, done));
+  const { commits } = await fromHistory((done) => history.commits({ from: 0, to: Infinity }, null, done));
+  expect(valuesIn(inputs)).toEqual(results);
+  expect(valuesIn(commits.flatMap((commit) => commit.inputs))).toEqual(results);
+
+  const host = basename(address);
+  const [life] = readJournal(path);
+  expect(life.gaps).toEqual([]);
+  const { rooms } = describeFlow(definition, address);
+  expect(replay({ rooms, seed: `flow/${host}`, host, life, entries: readEntries(path) })).toMatchObject({ kind: 'same' });
+});
