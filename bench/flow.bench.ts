@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
-import { agent, type Agent, type Contract, defineContract, type Flow, openFlow, Type } from '../src/entry/index.ts';
+import { agent, type Agent, type Contract, defineContract, fleet, type Flow, Type } from '../src/entry/index.ts';
 import type { Id, Json } from '../src/core/kernel/index.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 
@@ -23,9 +23,9 @@ const Bar = defineContract('bench.event.bar.v1', Type.Object({ symbol: Type.Stri
 const Turned = defineContract('bench.event.turned.v1', Type.Object({ symbol: Type.String(), up: Type.Boolean() }, closed), terms);
 const Note = defineContract('bench.event.note.v1', Type.Object({ text: Type.String() }, closed));
 
-const watch = agent('watch', { inputs: [Bar], outputs: [Turned], memory: 0 }, (bar, { emit, memory, remember }) => {
-  emit(Turned, { symbol: bar.symbol, up: bar.close > memory });
-  remember(bar.close);
+const watch = agent('watch', { inputs: [Bar], outputs: [Turned], state: 0 }, (bar, { emit, state, setState }) => {
+  emit(Turned, { symbol: bar.symbol, up: bar.close > state });
+  setState(bar.close);
 });
 const write = agent('write', { inputs: [Turned], outputs: [Note] }, ({ symbol, up }, { emit }) => {
   emit(Note, { text: `${symbol} goes ${up ? 'up' : 'down'}` });
@@ -99,7 +99,7 @@ async function inTransactions(path: string): Promise<Measured> {
 export default async function flowBench(): Promise<readonly Measurement[]> {
   const home = mkdtempSync(join(tmpdir(), 'skein-bench-flow-'));
   try {
-    const flow = await openFlow({ name: 'desk', home, inputs: [Bar], outputs: [Note], agents: [watch, write] });
+    const flow = await fleet({ name: 'desk', inputs: [Bar], outputs: [Note], agents: [watch, write] }).open({ home });
     await runThroughFlow(flow); // warm-up
     const ours: Measured[] = [];
     const plain: Measured[] = [];

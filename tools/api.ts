@@ -4,11 +4,5 @@ import { apiPage } from './api/page.ts';
 
 writeFileSync(
   'docs/reference/api.md',
-  apiPage(
-    'src/entry/index.ts',
-    'src/compat/deprecated/index.ts',
-    'src/entry/shards.ts',
-    'src/entry/member.ts',
-    'src/features/decide/core/index.ts',
-  ),
+  apiPage('src/entry/index.ts', 'src/entry/shards.ts', 'src/entry/member.ts', 'src/features/decide/core/index.ts'),
 );

@@ -23,9 +23,9 @@ if (missing.length > 0) throw new Error(`package.json exports ${missing.join(', 
 const entryPoints = Object.values(exports)
   .flatMap((entry) => (typeof entry === 'string' ? [] : (entry.types ?? [])))
   .map((types) => resolve(types));
-// The files in these folders are entry points, or parts of one.
-const entryFolders = new Set([resolve('dist/entry'), resolve('dist/compat/deprecated')]);
-removeInternalDeclarations(reachableFiles(entryPoints), (path) => entryPoints.includes(path) || entryFolders.has(dirname(path)));
+// The files in this folder are entry points, or parts of one.
+const entryFolder = resolve('dist/entry');
+removeInternalDeclarations(reachableFiles(entryPoints), (path) => entryPoints.includes(path) || dirname(path) === entryFolder);
 const reached = reachableFiles(entryPoints);
 
 for (const name of readdirSync('dist', { recursive: true, encoding: 'utf8' })) {

@@ -1,5 +1,6 @@
-/** Part of `npm run generate`: adds new exports, commands, flags and routes to the list of public names. It never removes one. */
-import { addNames, NAMES_FILE } from './public-names/list.ts';
+/** Part of `npm run generate`: rewrites the snapshot of exports, commands, flags and routes. */
+import { writeFileSync } from 'node:fs';
+import { formatNames, NAMES_FILE } from './public-names/list.ts';
 import { offeredNames } from './public-names/offered.ts';
 
-addNames(NAMES_FILE, await offeredNames());
+writeFileSync(NAMES_FILE, formatNames(await offeredNames()));

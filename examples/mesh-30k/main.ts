@@ -6,7 +6,7 @@
 import { writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Desk, type DeskRequest, type MeshReport, openMesh } from 'skein';
+import { Desk, type MeshCommandRequest, type MeshReport, openMesh } from 'skein';
 import { meshPage } from 'skein/cli';
 
 const HEADLINE_KPIS = new Set(['operations that reached quorum', 'agents ready at T, over invited', 'cascade, p95']);
@@ -23,7 +23,7 @@ console.log(dim('starting two host threads and measuring every agent five times\
 const mesh = await openMesh({ agents, work: 'pace' });
 const desk = new Desk(mesh);
 
-async function say(why: string, command: string, request: DeskRequest): Promise<void> {
+async function say(why: string, command: string, request: MeshCommandRequest): Promise<void> {
   if (why !== '') console.log(dim(why));
   console.log(`$ ${strong(`skein ${command}`)}`);
   const { says, synthetic } = await desk.answer(request);

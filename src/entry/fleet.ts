@@ -1,4 +1,4 @@
-/** `skein/fleet`: define and run fleets and flows. */
+/** `skein/fleet`: define and run fleets. */
 
 // # Fleets
 export { fleet } from '../features/fleet/definition.ts';
@@ -55,24 +55,15 @@ export type { ExternalHandler } from '../features/fleet/external/index.ts';
 export type { ProgramOptions } from '../features/fleet/external/programs.ts';
 export type { EndpointOptions } from '../features/fleet/external/endpoint.ts';
 
-// # Flows
-export { openFlow } from '../features/fleet/definition.ts';
-export {
-  agent,
-  NonRetryableError,
-  type Agent,
-  type AgentOptions,
-  type Turn,
-  type Flow,
-  type FlowOptions,
-} from '../features/fleet/engine/open.ts';
+// # Agents and messages
+export { agent, NonRetryableError, type Agent, type AgentOptions, type Flow } from '../features/fleet/engine/open.ts';
 export type {
   /** A message with its id, its contract type and the ids of what caused it. */
   FlowMessage,
 } from '../features/fleet/engine/core/index.ts';
 export type { FlowOutput } from '../features/fleet/engine/open.ts';
 export type {
-  /** Queue lengths, counts, latencies and canary state of a flow. */
+  /** Queue lengths, counts, latencies and canary state of a fleet. */
   FlowStatus,
 } from '../features/fleet/engine/core/index.ts';
 export type { CanaryOptions, AgentRelease } from '../features/fleet/engine/open.ts';
@@ -111,7 +102,7 @@ export type {
   OpenDifference,
   DrainOptions,
   Drained,
-  FlowDefinition,
+  SharedFlowOptions,
   AgentRuntime,
   FlowEvent,
 } from '../features/fleet/engine/index.ts';

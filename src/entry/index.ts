@@ -28,7 +28,7 @@ export type {
   /** When a fleet of shards starts and retires helper shards. */
   GrowthRules,
 } from '../features/shards/core/index.ts';
-export { offer, capabilityOf } from '../features/shards/offer.ts';
+export { offer } from '../features/shards/offer.ts';
 export { SharedStateLimitError } from '../features/shards/shared-state.ts';
 export type {
   Offer,
@@ -68,18 +68,11 @@ export type { StoredRecord, Activity, ActivityOutcome } from '../core/ports/inde
 export type { ColdActor, ColdActorInput, ColdEffects, RecordsInput, RecordQuery } from '../core/ports/index.ts';
 export type { Retention } from '../runtime/embedded/store/pruning/retention.ts';
 
-// # Policy
-export { loadPolicy, policyFiles, activatePolicy, openGate, type LoadedPolicy } from '../platform/policy/policy.ts';
-export type { PolicyGate, PolicyDecision } from '../core/governance/index.ts';
-
 // # Trading contracts
 export {
   /** Contracts for a trading system: signals, allocations, orders and fills. */
   trading,
-  /** Contracts for market data: ticks and bars. */
-  marketdata,
 } from '../core/contracts/index.ts';
 export { approvalKey, PENDING_APPROVAL, verifyApproval } from '../features/fleet/calls/order-approvals.ts';
 
 export type * from './result-types.ts';
-export * from '../compat/deprecated/index.ts';

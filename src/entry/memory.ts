@@ -18,7 +18,7 @@ export {
   type Card,
   readCard,
 } from '../features/memory/sync/card.ts';
-export { forgetMemory, rekeyMemory } from '../features/memory/open.ts';
+export { forgetMemory } from '../features/memory/open.ts';
 export type {
   Consistency,
   Erasure,

@@ -53,6 +53,7 @@ export type {
   HedgeOptions,
 } from '../platform/gather-types.ts';
 export { openMesh } from '../compat/mesh/open.ts';
+export { Desk } from './desk.ts';
 export type { LiveMesh, MeshOptions, AskOptions, WorkOptions, AgentAnswer } from '../compat/mesh/live-mesh.ts';
 export type { AgentProgram, AgentActions, AgentCall } from '../compat/mesh/io/index.ts';
 

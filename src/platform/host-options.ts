@@ -134,9 +134,6 @@ export interface HostOptions {
   readonly onFailed?: (error: Error) => void;
 }
 
-/** @deprecated Use {@link HostOptions}. */
-export type HostPlan = HostOptions;
-
 /** A rule in {@link HostOptions.rules}. By default it allows the named message or activity for this host's own actors. */
 export type HostRule = Pick<GateRule, 'kind' | 'name'> & Partial<GateRule>;
 

@@ -1,7 +1,8 @@
 /** What a real host finds that was away while the others cut their logs. */
 import { setTimeout as after } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
-import { type Memory, memoryIdentity, type MemoryPlan, openMemory } from '../../src/entry/index.ts';
+import { type Memory, type MemoryOptions, openMemory } from '../../src/entry/index.ts';
+import { memoryIdentity } from '../../src/features/memory/open.ts';
 import { memory } from '../../src/core/contracts/index.ts';
 import { committedRecords } from '../../src/features/memory/open.ts';
 import { until } from '../support/poll.ts';
@@ -12,7 +13,7 @@ afterEach(async () => {
   for (const each of opened.splice(0).toReversed()) await each.close();
 });
 
-async function open(home: string, host: string, agent: string, more: Partial<MemoryPlan> = {}): Promise<Memory> {
+async function open(home: string, host: string, agent: string, more: Partial<MemoryOptions> = {}): Promise<Memory> {
   const one = await openMemory({ home, host, agent: `agent:memory/${agent}`, peers: 'machine', ...more });
   opened.push(one);
   return one;

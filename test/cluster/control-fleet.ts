@@ -1,5 +1,5 @@
 // What the tests of the control plane share: a fleet whose handlers leave a trace, and the CLI in this process.
-import { openFleet } from '../../src/operations/repo/open.ts';
+import { openRuns } from '../../src/operations/repo/open.ts';
 import { agent, defineContract, fleet, Type } from '../../src/entry/index.ts';
 import { main } from '../../src/surfaces/cli/main.ts';
 
@@ -33,7 +33,7 @@ export async function skein(cluster, args, { terminal = false } = {}) {
     stderr: stream('stderr'),
     now: Date.now,
     ask: async () => null,
-    openRuns: openFleet,
+    openRuns,
   });
   return { code, ...streams, json: streams.stdout.startsWith('{') ? JSON.parse(streams.stdout) : null };
 }

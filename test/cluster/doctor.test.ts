@@ -4,7 +4,7 @@ import { pathToFileURL } from 'node:url';
 import { Check } from 'typebox/value';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import desk from '../../examples/cluster/fleet.ts';
-import { agent, defineContract, fleet, openFleet, Type } from '../../src/entry/index.ts';
+import { agent, defineContract, fleet, openRuns, Type } from '../../src/entry/index.ts';
 import { Database } from '../../src/runtime/postgres/index.ts';
 import { databaseFindings } from '../../src/surfaces/cli/cluster/doctor-database.ts';
 import { main, processSurface } from '../../src/surfaces/cli/index.ts';
@@ -16,7 +16,7 @@ import { hasCluster, useCluster } from './cluster.ts';
 import { hasOpenssl, issue } from './security/certificates.ts';
 
 const DAY_MS = 86_400_000;
-const SURFACE = processSurface(openFleet);
+const SURFACE = processSurface(openRuns);
 
 async function doctor(cluster, args, env = {}, now = Date.now) {
   let said = '';

@@ -1,4 +1,4 @@
-/** The examples of the manual that use `openFlow`, as a reader runs them. */
+/** The examples of the manual that open a fleet in a program, as a reader runs them. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
@@ -6,7 +6,7 @@ import { blockOf, blocksOf, scratchProject } from './examples.ts';
 const page = [
   'reference/fleets.md#pipelines-and-state',
   'reference/fleets.md#inspect-queues-and-latency',
-  'reference/halts.md#halt-a-fleet-or-flow',
+  'reference/halts.md#halt-a-fleet',
   'reference/durable-execution.md#handle-failures',
   'reference/testing.md#release-a-new-version-as-a-canary',
   'reference/testing.md#replay-and-fuzz',

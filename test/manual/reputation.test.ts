@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { openFleet } from '../../src/entry/index.ts';
+import { openRuns } from '../../src/entry/index.ts';
 import { blockOf, blocksOf, type Project, scratchProject } from './examples.ts';
 
 async function json(project: Project, command: string, code = 0) {
@@ -64,7 +64,7 @@ describe('the guide to reputation', () => {
     const project = scratchProject({ git: true, files: { 'readme.txt': 'a\n' } });
     project.write(blocksOf('docs/reference/routing.md#compare-agents-by-reputation'));
     project.commit();
-    const opened = await openFleet(project.directory);
+    const opened = await openRuns(project.directory);
     const standing = async (run: string) => (await opened.value.read(run)).value.view.run.spec.agents[0].standing;
     const start = "skein run -m 'Write (claims: a.txt) (capabilities: docs)' --agent hasty --max-attempts 1";
     await json(project, start, 1);

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../src/entry/index.ts';
 import * as operations from '../../src/operations/index.ts';
-import { openFleet } from '../../src/operations/repo/index.ts';
+import { openRuns } from '../../src/operations/repo/index.ts';
 
 const Order = defineContract('till.intent.order.v1', Type.Object({ cents: Type.Integer() }));
 const policy = `@approval("large orders need a person")
@@ -17,7 +17,7 @@ export function conformsAsDeployment(kind, start) {
       state.handled.push(cents);
     });
     const { app, ...place } = await start(fleet({ name: 'till', agents: [clerk], policy }));
-    const location = { env: {}, hasRuns: false, openRepository: openFleet, ...place };
+    const location = { env: {}, hasRuns: false, openRepository: openRuns, ...place };
     await operations.withDeployment(location, operations.hostTarget(null), async (deployment) => {
       expect(deployment.kind).toBe(kind);
       await use(deployment, (cents, key) => app.send(Order, { cents }, key), state);

@@ -115,11 +115,11 @@ describe('what is published', () => {
     }
   });
 
-  it('has entry points that load, and deprecated functions that load on first use', () => {
+  it('has entry points that load, and a class that loads on first use', () => {
     const program = `for (const name of ['fleet', 'client', 'member', 'memory', 'mesh', 'runs', 'shards', 'testing', 'ai-sdk', 'openai-agents']) await import('skein/' + name);
-      console.log((await import('skein')).simulatedCode());`;
+      console.log((await import('skein')).Desk.name);`;
     const options = { cwd: skein.app, encoding: 'utf8' } as const;
-    expect(execFileSync(process.execPath, ['--input-type=module', '-e', program], options)).toMatch(/^[0-9a-f]{12}\n$/);
+    expect(execFileSync(process.execPath, ['--input-type=module', '-e', program], options)).toMatch(/^Desk\d*\n$/);
   });
 
   it('computes BLAKE3 in WebAssembly without the rest of hash-wasm', () => {

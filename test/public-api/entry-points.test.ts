@@ -1,6 +1,5 @@
 import { execFileSync } from 'node:child_process';
 import { expect, it } from 'vitest';
-import * as lazy from '../../src/compat/deprecated/lazy.ts';
 import { Desk } from '../../src/compat/mesh/commands.ts';
 import * as skein from '../../src/entry/index.ts';
 
@@ -47,11 +46,7 @@ it('the root exports every name of every entry point, as the same value', async 
   }
 });
 
-it('deprecated names that load on first use behave like the originals', async () => {
-  // Reading the name of a synchronous one loads it, so this also checks its path.
-  expect(Object.values(lazy).map(({ name }) => name)).toEqual(Object.keys(lazy));
-  expect(skein.missing('git', { what: 'no git', details: [], next: 'install it' })).toMatchObject({ state: 'missing' });
-  expect(await skein.simulationCrypto()).toHaveProperty('sign');
+it('Desk, which loads on first use, behaves like its class', () => {
   class Extended extends skein.Desk {}
   const desk = new Extended({});
   expect([Extended, skein.Desk, Desk].map((type) => desk instanceof type)).toEqual([true, true, true]);

@@ -3,8 +3,8 @@ import { SOAK } from '../seeds.ts';
 import { canMountSmallDisk, runProgram } from './run.ts';
 import { OPENERS } from './subjects.ts';
 
-/** They write through `openFlow` and `openMemory`. */
-const WRAPPERS = new Set(SOAK ? [] : ['fleet', 'connectMemory']);
+/** It writes through `openMemory`. */
+const WRAPPERS = new Set(SOAK ? [] : ['connectMemory']);
 
 describe.skipIf(!canMountSmallDisk())('a full disk (needs mount namespaces)', () => {
   it.each(Object.keys(OPENERS).filter((name) => OPENERS[name]!.storesNothing !== true && !WRAPPERS.has(name)))(

@@ -6,11 +6,10 @@ import { appendFileSync, rmSync, writeSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import * as deprecated from '../../src/compat/deprecated/index.ts';
 import * as skein from '../../src/entry/index.ts';
 import { getField, InvariantError, errorMessage, seededRandom } from '../../src/core/kernel/index.ts';
 import { argumentsOf, HOSTILE, mutationsOf } from './hostile.ts';
-import { Anything, FUNCTIONS, INERT_CALL, Note, OMITTED, OPENERS, UNKNOWN_CALL } from './subjects.ts';
+import { Anything, FUNCTIONS, Note, OPENERS, UNKNOWN_CALL } from './subjects.ts';
 
 export interface Report {
   calls: number;
@@ -106,9 +105,6 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
   async functions() {
     for (const [name, example] of Object.entries(FUNCTIONS)) await storm(name, api[name]!, example(), 4 * Number(count));
     for (const name of ['check', 'explain', 'parse'] as const) await storm(name, Note[name] as never, [{ key: 1, body: 2 }], 200);
-    for (const [name, value] of Object.entries(deprecated)) {
-      if (typeof value === 'function' && !(name in OMITTED)) await storm(name, value as never, INERT_CALL, 6);
-    }
   },
 
   /** What opens with a hostile option is also used, because that is when many options are first read. */
@@ -155,7 +151,7 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
       throws: (_, value) => Promise.reject(value),
       returns: (_, value) => value,
       emits: (ctx, value) => ctx.emit!(Anything, value),
-      remembers: (ctx, value) => ctx.remember!(value),
+      remembers: (ctx, value) => ctx.setState!(value),
       steps: (ctx, value) => ctx.step?.('step', () => value),
       names: (ctx, value) => ctx.step?.(value, () => 1),
       spends: (ctx, value) => ctx.spend?.({ tokens: value, usd: value }),
@@ -169,7 +165,7 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
         return skein.agent(`agent-${n}`, options, async (_, ctx) => act(ctx as never, make()));
       });
       await mustSucceed(`a handler that ${use}`, 'each value', async () => {
-        const flow = await skein.openFlow({ name: use, home: 'home', inputs, outputs: [Anything], agents, onOutput });
+        const flow = await skein.fleet({ name: use, inputs, outputs: [Anything], agents, onOutput }).open({ home: 'home' });
         await Promise.all(inputs.map((contract) => flow.send(contract, null)));
         await flow.settled();
         await Promise.all([flow.outputs(), flow.deadLetters()]);

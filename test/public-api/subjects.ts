@@ -29,7 +29,7 @@ export const Note = defineContract('note', Type.Object({ key: Type.Unknown(), bo
 export const Anything = defineContract('anything', Type.Unknown());
 const note = { key: 'a', body: { text: 'b' } };
 const echo = agent('echo', { inputs: [Note], outputs: [Anything] }, ({ body }, ctx) => {
-  ctx.remember(null);
+  ctx.setState(null);
   ctx.emit(Anything, body);
 });
 
@@ -49,7 +49,6 @@ const FLAG_METHODS = { setFlag: ['fast', true, { percent: 5, reason: 'a', by: 'b
 
 const FLOW_METHODS = {
   send: [Note, note, 'key'],
-  tell: [Note, note],
   outputs: [0],
   retry: ['letter'],
   signal: ['0'.repeat(32), Anything, note],
@@ -62,29 +61,17 @@ const FLOW_METHODS = {
 };
 
 export const OPENERS: Readonly<Record<string, Opener>> = {
-  openFlow: {
-    example: (home) => [
-      {
-        name: 'desk',
-        home,
-        inputs: [Note],
-        outputs: [Anything],
-        agents: [echo],
-        slo: { p95: 100, until: Anything },
-        scopes: ['desk'],
-        rules: [{ kind: 'effect', name: 'other' }],
-        idempotencyKeysMax: 10_000,
-        onOutput: noop,
-        onAlert: noop,
-      },
-    ],
-    methods: FLOW_METHODS,
-  },
   fleet: {
     example: () => [
       {
         name: 'desk',
         agents: [echo],
+        inputs: [Note],
+        outputs: [Anything],
+        slo: { p95: 100, until: Anything },
+        rules: [{ kind: 'effect', name: 'other' }],
+        onOutput: noop,
+        onAlert: noop,
         flags: [Fast],
         budget: { tokens: 1000, perMs: 1000 },
         schedules: [{ cron: '0 0 1 1 *', timeZone: 'UTC', contract: Note, data: note }],
@@ -248,7 +235,7 @@ export const FUNCTIONS: Readonly<Record<string, () => Example>> = {
   ],
   agent: () => [
     'a',
-    { inputs: [Note], outputs: [Anything], memory: {}, timeoutMs: 5, slo: { p95: 5 }, scopes: ['a'] },
+    { inputs: [Note], outputs: [Anything], state: {}, timeoutMs: 5, slo: { p95: 5 }, scopes: ['a'] },
     noop,
     { canary: { version: '2', handler: noop, share: 5 } },
   ],
@@ -300,36 +287,13 @@ export const FUNCTIONS: Readonly<Record<string, () => Example>> = {
   ],
   simulateFleet: () => [skein.fleet({ name: 'desk', agents: [echo] }), guarded({ seed: 1, seeds: 1 }), noop],
   offer: () => [Note, noop],
-  capabilityOf: () => [Note],
   readCard: () => ['card'],
   forgetMemory: () => [{ home: 'absent' }],
-  rekeyMemory: () => [{ home: 'absent' }, 'passphrase'],
+  Desk: () => INERT_CALL,
   hasFullSandbox: () => [],
   hostAddress: () => ['shop', 'till'],
   allHosts: () => ['shop'],
-  loadPolicy: () => ['absent', 0],
-  policyFiles: () => ['absent'],
-  activatePolicy: () => [{}, skein.policyFiles('absent'), {}],
-  openGate: () => [skein.policyFiles('absent')],
   defineGoal: () => [{ name: 'a', description: 'b', plan: noop }],
-};
-
-/** Deprecated helpers of the command line that are not called, with the reason. The others get inert values. */
-export const OMITTED: Readonly<Record<string, string>> = {
-  followHalts: 'connects to another machine',
-  serveLeases: 'listens for other machines',
-  workFor: 'connects to another machine',
-  endFollowing: 'signals a process',
-  callMesh: 'connects to a socket',
-  meshIsLive: 'looks for a socket',
-  serveMesh: 'listens on a socket',
-  examineMachine: 'starts programs',
-  examinePlan: 'starts programs',
-  programsFor: 'looks for agent programs',
-  swarmOf: 'prepares workers on other machines',
-  rehearse: 'runs for minutes',
-  simulateSeed: 'runs for minutes',
-  shrinkSeed: 'runs for minutes',
 };
 
 export const UNKNOWN_CALL: Example = [null, null, null];

@@ -1,13 +1,13 @@
 /** A run that an earlier version recorded: its ledger names no rules, and its room wrote other records. */
 import { beforeAll, expect, it, vi } from 'vitest';
-import type { Fleet, Outcome } from '../../src/entry/index.ts';
+import type { Runs, Outcome } from '../../src/entry/index.ts';
 import { parseEntryBody, readRunLogs } from '../../src/features/run/history/run-logs.ts';
 import { WorkActor } from '../../src/features/run/core/index.ts';
 import { runInProcess } from '../features/run/process.ts';
 import { git, repository, request, runToEnd, shell } from '../features/run/repositories.ts';
 
 let top = '';
-let fleet: Fleet;
+let fleet: Runs;
 
 function value<T>(outcome: Outcome<T>): T {
   if (!outcome.ok) throw new Error(outcome.problem.what);

@@ -17,7 +17,7 @@ An entry point loads only what its capability needs. Each one but \`skein/shards
 
 | Entry point | Exports |
 |---|---|
-| \`skein/fleet\` | [Fleets](#fleets) and [flows](#flows) |
+| \`skein/fleet\` | [Fleets](#fleets), and their [agents and messages](#agents-and-messages) |
 | \`skein/client\` | The [client](#client) of the HTTP API, for any runtime with \`fetch\` |
 | \`skein/member\` | [Remote members](#remote-members) of a mesh, for any runtime with \`WebSocket\` or \`fetch\` |
 | \`skein/testing\` | The simulator, replay and fuzzing, for [testing](#testing) |
@@ -39,26 +39,19 @@ const TAG_LABELS: Readonly<Record<string, string>> = {
   default: 'Default',
 };
 
-export function apiPage(entry: string, deprecatedEntry: string, ...otherEntries: readonly string[]): string {
-  const deprecated = exportsOf(deprecatedEntry).map(({ name }) => name);
-  const current = exportsOf(entry).filter(({ name }) => !deprecated.includes(name));
+export function apiPage(entry: string, ...otherEntries: readonly string[]): string {
+  const current = exportsOf(entry);
   // `skein/member` repeats the errors and the types that it shares with `joinMesh`.
   const inRoot = new Set(current.map(({ name }) => name));
   const others = otherEntries.flatMap((path) =>
     exportsOf(path).filter(({ name }) => !path.endsWith('member.ts') || !inRoot.has(name)),
   );
   const sections = Map.groupBy([...current, ...others, ...adapterExports(entry)], ({ section }) => section);
-  const titles = [...sections.keys(), 'Deprecated'];
+  const titles = [...sections.keys()];
   return `${[
     INTRODUCTION,
     titles.map((title) => `[${title}](#${title.toLowerCase().replaceAll(' ', '-')})`).join(' · '),
     ...[...sections].flatMap(([title, exports]) => [`## ${title}`, ...importHint(exports[0]!), ...exports.flatMap(describe)]),
-    '## Deprecated',
-    'These names keep working but are not meant for new code. They are internals of the CLI, or have a newer name that your editor shows.',
-    `${deprecated
-      .toSorted((a, b) => a.localeCompare(b, 'en'))
-      .map((name) => `\`${name}\``)
-      .join(', ')}.`,
   ].join('\n\n')}\n`;
 }
 
@@ -166,12 +159,12 @@ function commentOf(node: ts.Node): Comment {
   const [text = '', ...tags] = body
     .replaceAll(/^[ \t]*\* ?/gm, '')
     .replaceAll(/\{@link (\S+)\}/g, '`$1`')
-    .split(/(?:^|\s)@(?=(?:param|returns|throws|example|deprecated|internal|default|defaultValue)\b)/);
+    .split(/(?:^|\s)@(?=(?:param|returns|throws|example|internal|default|defaultValue)\b)/);
   return { text: text.trim(), tags: tags.map((tag) => ({ name: /^\w+/.exec(tag)![0], text: tag.replace(/^\w+/, '').trim() })) };
 }
 
 function isHidden(node: ts.Node): boolean {
-  return commentOf(node).tags.some(({ name }) => name === 'deprecated' || name === 'internal');
+  return commentOf(node).tags.some(({ name }) => name === 'internal');
 }
 
 function codeBlock(what: string, code: string): string {

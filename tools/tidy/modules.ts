@@ -22,7 +22,7 @@ const SURFACE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   http: ['shared', 'console'],
 };
 /** The modules that only list what the package exports. They may take a name from any file. */
-export const PUBLIC_API: readonly string[] = ['entry', 'compat/deprecated'];
+export const PUBLIC_API: readonly string[] = ['entry'];
 /** The fleet's engine imports nothing else of the fleet, and follows the rules of a feature. */
 const ENGINE = 'features/fleet/engine';
 /** The one import of `compat/` by a feature. The engine's project refers to that module for the sake of this file. */

@@ -33,7 +33,7 @@ it('every built-in contract passes the checks of defineContract', () => {
   }
 });
 
-/** Grows; a line is never changed. */
+/** Grows. The number of a removed contract stays, as `reserved`. */
 const NUMBERS = [
   '1 system.intent.halt.v1',
   '2 system.intent.resume.v1',
@@ -46,9 +46,9 @@ const NUMBERS = [
   '21 work.intent.hold.v1',
   '22 host.event.breach.v1',
   '40 system.event.alert.v1',
-  '60 ledger.event.checkpoint.v1',
-  '61 ledger.event.countersigned.v1',
-  '62 ledger.event.split-view.v1',
+  '60 reserved',
+  '61 reserved',
+  '62 reserved',
   '63 host.intent.adopt-agent.v1',
   '64 host.intent.release-agent.v1',
   '100 work.intent.run.v1',
@@ -117,7 +117,7 @@ const NUMBERS = [
   '391 flow.intent.look.v1',
   '392 flow.intent.decide.v1',
   '393 flow.intent.take.v2',
-  '394 flow.intent.report.v1',
+  '394 reserved',
   '395 flow.intent.signal.v1',
   '396 flow.intent.cancel.v1',
   '397 flow.intent.stop.v1',
@@ -131,13 +131,13 @@ const NUMBERS = [
   '414 execution.event.fill.v2',
   '415 compliance.event.alert.v2',
   '416 reporter.event.snapshot.v2',
-  '450 signal.event.opportunity.v1',
-  '451 portfolio.intent.allocate.v1',
-  '452 risk.state.context.v1',
-  '453 order.intent.route.v1',
-  '454 execution.event.fill.v1',
-  '455 compliance.event.alert.v1',
-  '456 reporter.event.snapshot.v1',
+  '450 reserved',
+  '451 reserved',
+  '452 reserved',
+  '453 reserved',
+  '454 reserved',
+  '455 reserved',
+  '456 reserved',
   '500 memory.intent.learn.v1',
   '501 memory.intent.experience.v1',
   '502 memory.intent.attend.v1',
@@ -188,7 +188,9 @@ const NUMBERS = [
 
 describe('the catalogue', () => {
   it('never reassigns a wire number to another contract', () => {
-    expect(CATALOGUE.map(([number, { type }]) => `${number} ${type}`).join('\n')).toBe(NUMBERS.join('\n'));
+    expect(CATALOGUE.map(([number, { type }]) => `${number} ${type}`).join('\n')).toBe(
+      NUMBERS.filter((line) => !line.endsWith(' reserved')).join('\n'),
+    );
   });
 
   it('forbids additional properties in every object that a contract describes', () => {

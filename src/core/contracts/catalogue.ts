@@ -7,14 +7,12 @@ import { type Contract, ContractRegistry } from '../protocol/index.ts';
 import * as fleet from './fleet.ts';
 import * as flow from './flow.ts';
 import * as host from './host.ts';
-import * as ledger from './ledger.ts';
 import * as marketdata from './marketdata.ts';
 import * as memory from './memory.ts';
 import * as consensus from './memory-consensus.ts';
 import * as sync from './memory-sync.ts';
 import * as mesh from './mesh.ts';
 import * as system from './system.ts';
-import * as legacy from './trading-legacy.ts';
 import * as trading from './trading.ts';
 import * as work from './work.ts';
 
@@ -34,9 +32,7 @@ export const CATALOGUE: readonly (readonly [number: number, contract: Contract])
   [22, host.Breach],
 
   [40, system.AlertEvent],
-  [60, ledger.Checkpoint],
-  [61, ledger.CountersignedEvent],
-  [62, ledger.SplitViewEvent],
+  // 60 to 62 are reserved.
   [63, host.AdoptAgent],
   [64, host.ReleaseAgent],
 
@@ -109,7 +105,7 @@ export const CATALOGUE: readonly (readonly [number: number, contract: Contract])
   [391, flow.LookIntent],
   [392, flow.DecideIntent],
   [393, flow.TakeAnyIntent],
-  [394, flow.ReportIntent],
+  // 394 is reserved.
   [395, flow.SignalIntent],
   [396, flow.CancelIntent],
   [397, flow.StopIntent],
@@ -125,13 +121,7 @@ export const CATALOGUE: readonly (readonly [number: number, contract: Contract])
   [415, trading.AlertEvent],
   [416, trading.SnapshotEvent],
 
-  [450, legacy.OpportunityV1],
-  [451, legacy.AllocateV1],
-  [452, legacy.RiskContextV1],
-  [453, legacy.RouteV1],
-  [454, legacy.FillV1],
-  [455, legacy.AlertV1],
-  [456, legacy.SnapshotV1],
+  // 450 to 456 are reserved.
 
   [500, memory.LearnIntent],
   [501, memory.ExperienceIntent],
@@ -182,22 +172,6 @@ export const CATALOGUE: readonly (readonly [number: number, contract: Contract])
   [570, memory.HeardEvent],
   [571, memory.AdmittedEvent],
 ];
-
-/**
- * A signed policy stays valid for a built-in contract whose `minor` has risen. These released versions changed without that, so
- * they are named by hash. The list is closed.
- */
-export const CHANGED_WITHOUT_MINOR: ReadonlySet<string> = new Set([
-  'c6f28f288e192de2a524eb94f647167e4dc4252b057c8650c437cdef93fb93a0', // mesh.intent.begin.v1, minor 0, of 0.1.0
-  'da42c97f67215e1a0b6b7f47a9315cae3b56d80396870dbcf36f4a7dd910354a', // mesh.intent.instruct.v1, minor 0, of 0.1.0
-  'c0dea05df8dc84ed474d8e5a0cccdf5c7b88da55b3e29020ab3afcda150feb98', // mesh.intent.prepare.v1, minor 0, of 0.1.0
-  '0a7183c5220a71f5e908ae0e46e9294cfd3db12e9ac3272c4a21d78a2fb7c332', // mesh.event.committed.v1, minor 0, of 0.1.0
-  'fbdde289b4c392a4cdc469d7704b3445fb69f0d64c90b6963d1ce93c53c85f67', // mesh.intent.turn.v1, minor 0, of 0.1.0
-  'a751f46d80f3b6402cdc911b8b740680da2b91b6520ae74b2f1a81988e6dfed0', // mesh.event.tally.v1, minor 0, of 0.1.0
-  'aa7ed67e9c15ea5691ecb7560069f7412868d15d32de226aac3101d3e61ac1d3', // mesh.event.result.v1, minor 0, of 0.1.0
-  'ca22219aa1a570e4353329696942e63569cfecf81537f89e74f9c05c21e52fd0', // mesh.intent.retime.v1, minor 0, of 0.1.0
-  '4cc8de2a19b82f97ceac128f34856d4e5b00886f995b3a48ed877d69c553ec25', // memory.intent.sync.v1, minor 0, of 0.1.0
-]);
 
 /** Creates a registry with all built-in contracts, to which a fleet adds its own. */
 export function catalogue(): ContractRegistry {

@@ -42,15 +42,6 @@ const TakeAny = Type.Object({ type: ShortText, data: Type.Unknown() }, closed);
 /** `TakeIntent` for data of any JSON type. */
 export const TakeAnyIntent: Contract<Static<typeof TakeAny>> = builtInContract('flow.intent.take.v2', TakeAny);
 
-const Report = Type.Object({ requests: Type.Array(Document) }, closed);
-/**
- * Carries what running handlers ask of the flow, such as storing the result of a step. Only the journals of earlier releases
- * contain it, because handlers now reach the flow without a message.
- */
-export const ReportIntent: Contract<Static<typeof Report>> = builtInContract('flow.intent.report.v1', Report, {
-  durability: 'ephemeral',
-});
-
 const Signal = Type.Object({ id: ShortText, name: ShortText, data: Type.Unknown() }, closed);
 export type Signal = Static<typeof Signal>;
 /**

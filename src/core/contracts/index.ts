@@ -1,7 +1,6 @@
 /** The contracts in the catalogue that every host announces, and the types that several layers share: pure data and types. */
 export * as fleet from './fleet.ts';
 export * as flow from './flow.ts';
-export * as ledger from './ledger.ts';
 export * as marketdata from './marketdata.ts';
 export * as memory from './memory.ts';
 export * as memoryConsensus from './memory-consensus.ts';
@@ -10,10 +9,9 @@ export * as memorySync from './memory-sync.ts';
 export * as mesh from './mesh.ts';
 export * as system from './system.ts';
 export * as trading from './trading.ts';
-export * as tradingLegacy from './trading-legacy.ts';
 export * as host from './host.ts';
 export * as work from './work.ts';
-export { catalogue, CATALOGUE, CHANGED_WITHOUT_MINOR } from './catalogue.ts';
+export { catalogue, CATALOGUE } from './catalogue.ts';
 export {
   HOST_ACTOR,
   DEAD_TABLE,

@@ -124,7 +124,7 @@ export interface EngramRecord {
    * file. `holders` identifies the further notes that have the same paragraph.
    */
   readonly imported?: { readonly key: string; readonly author: string | null; readonly holders?: readonly string[] };
-  /** The id of the end user whose memory it is. A common memory never has one, and neither has one that 0.3.0 stored. */
+  /** The id of the end user whose memory it is. A memory without one belongs to no end user. */
   readonly user?: string;
 }
 
@@ -247,7 +247,7 @@ export const LearnIntent: Contract<LearnRequest> = builtInContract('memory.inten
 /** The kind of link in which a memory stores its `replaces`. */
 export const REPLACES_LINK = 'fact:replaces';
 
-/** Returns the request with `replaces` turned into links, a form that earlier releases can store too. */
+/** Returns the request with `replaces` turned into links, the form in which it is stored. */
 export function withReplacesAsLinks({ replaces = [], ...request }: LearnRequest): Omit<LearnRequest, 'replaces'> {
   const links = [replaces].flat().map((to) => ({ kind: REPLACES_LINK, to }));
   return links.length === 0 ? request : { ...request, links: [...(request.links ?? []), ...links] };

@@ -1,7 +1,6 @@
 /**
- * Version 2 of the trading pipeline's contracts: signal, portfolio, risk, order, execution, compliance and reporter. Unlike
- * version 1 (`trading-legacy.ts`), they use the standard envelope, carry amounts as decimal strings, and have one idempotency key
- * for each action.
+ * The trading pipeline's contracts: signal, portfolio, risk, order, execution, compliance and reporter. They carry amounts as
+ * decimal strings, and have one idempotency key for each action.
  */
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';

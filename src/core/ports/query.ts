@@ -23,10 +23,6 @@ export interface QueryRequest {
    * records.
    */
   readonly order?: 'key' | 'best';
-  /** @deprecated Records are no longer partitioned by place, so only `''` matches. */
-  readonly places?: readonly string[];
-  /** @deprecated Records no longer have marks. */
-  readonly marks?: readonly string[];
   /** Conditions that must all be met. At most 16. */
   readonly filters?: readonly QueryFilter[];
   /** The page size, from 1 to 1,000. */

@@ -16,7 +16,8 @@ import { prepareApproval } from './calls/order-approvals.ts';
 import { shardProbes } from './shards/probe.ts';
 import { toolAgent } from './calls/tool-calls.ts';
 import { RefusedOutput } from './topics/refused-output.ts';
-import type { ComposedFleet, FleetDefinition, FleetServices, ShardSupport, SharedFlowOptions } from './types.ts';
+import type { ComposedFleet, FleetDefinition, FleetServices, ShardSupport } from './types.ts';
+import type { SharedFlowOptions } from './engine/flow.ts';
 import { agentFleets, meshAgent, meshMethods } from './mesh/handler-methods.ts';
 import { withWork } from './engine/execution/work-ids.ts';
 
@@ -25,7 +26,6 @@ interface FleetParts extends Omit<
   'compose' | 'open' | 'replay' | 'memoryOptions' | 'hasBudget' | 'hasDollarBudget' | 'expiresOutputs' | 'closeResources'
 > {
   readonly shared: SharedFlowOptions;
-  readonly weighsConfidence: boolean;
 }
 
 /**
@@ -131,7 +131,7 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
         if (probe !== undefined && !shardProbes.has(ctx.runtime)) shardProbes.set(ctx.runtime, probe);
         prepareApproval(ctx, services.approvalSeed);
         return {
-          ...memoryMethods(memory, ctx, address, beforeCommit, parts.weighsConfidence),
+          ...memoryMethods(memory, ctx, address, beforeCommit),
           ...callMethods(offered, ctx, address),
           ...meshMethods(ctx, agent.name),
           callback: callbackMethod(name, ctx),

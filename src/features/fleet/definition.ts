@@ -1,7 +1,4 @@
-/**
- * `fleet` defines a fleet: it validates its options and infers its inputs and outputs from its agents, and opens nothing. `openFlow`
- * is here too, because a flow shares the retention of a fleet.
- */
+/** `fleet` defines a fleet: it validates its options and infers its inputs and outputs from its agents, and opens nothing. */
 import {
   checkOptions,
   errorMessage,
@@ -12,10 +9,8 @@ import {
 } from '../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../core/protocol/index.ts';
 import { RETENTION_RULES } from '../../runtime/embedded/store/pruning/retention.ts';
-import { anAgent } from './engine/definition/agent.ts';
-import { type Agent, type Flow, type FlowOptions, openFlowWith } from './engine/open.ts';
+import { aBudget, type Agent, anAgent } from './engine/definition/agent.ts';
 import { findPlanProblems } from './engine/core/index.ts';
-import { DEFINITION_RULES } from './engine/definition/description.ts';
 import { aFlag } from './engine/definition/flag.ts';
 import { rulesProblem } from '../memory/core/entries/conflicts.ts';
 import { anEmbeddings, aReranker, type Embeddings } from '../memory/embedding-options.ts';
@@ -26,6 +21,7 @@ import { aFleetName } from './names.ts';
 import { SCHEDULE_RULES, Timetable } from './schedules/schedules.ts';
 import type { Source } from './topics/types.ts';
 import type { FleetDefinition, FleetMemoryOptions, FleetOptions } from './types.ts';
+import { refuseRemovedOptions } from '../../platform/removed-options.ts';
 
 // A fleet offers its contracts to other processes as one shard, and a shard has at most this many capabilities.
 const OFFERS_MAX = 32;
@@ -43,6 +39,7 @@ export function fleet<
   I extends readonly Contract[] = readonly never[],
 >(options: FleetOptions<S, A, I>): FleetDefinition<A[number]['inputs' | 'offers'][number] | I[number]>;
 export function fleet(options: FleetOptions): FleetDefinition {
+  refuseRemovedOptions('fleet', 'fleet', options);
   checkOptions<FleetOptions>('fleet', options, {
     name: is.required(aFleetName),
     agents: is.required(is.listOf(anAgent)),
@@ -56,13 +53,11 @@ export function fleet(options: FleetOptions): FleetDefinition {
     sources: is.listOf(aTopic('source'), 0, 64),
     sinks: is.listOf(aTopic('sink'), 0, 64),
     flags: is.listOf(aFlag, 0, 256),
-    budget: DEFINITION_RULES.budget,
-    slo: DEFINITION_RULES.slo,
-    keepOutputs: DEFINITION_RULES.keepOutputs,
-    keepResultsMs: DEFINITION_RULES.keepResultsMs,
-    strictReplay: DEFINITION_RULES.strictReplay,
-    parseStoredInputs: DEFINITION_RULES.parseStoredInputs,
-    deduplicateEmitted: DEFINITION_RULES.deduplicateEmitted,
+    budget: aBudget,
+    slo: is.shape({ p95: is.required(is.number(0)), until: is.required(aContract) }),
+    keepOutputs: aLimit,
+    keepResultsMs: aLimit,
+    strictReplay: is.boolean,
     retention: is.shape({ ...RETENTION_RULES, idleStateMs: is.number(1000, Number.MAX_SAFE_INTEGER) }),
     embeddings: anEmbeddings,
     memory: aFleetMemory,
@@ -137,7 +132,7 @@ export function fleet(options: FleetOptions): FleetDefinition {
     hasBudget: shared.budget !== undefined,
     hasDollarBudget: shared.budget?.usd !== undefined,
     closeResources: onClose && (() => closeResources(owner, onClose)),
-    compose: (services) => composeFleet({ ...parts, shared, weighsConfidence: memory?.weighConfidence !== false }, services),
+    compose: (services) => composeFleet({ ...parts, shared }, services),
     open: async (openOptions = {}) => (await import('./open.ts')).startFleet(definition, openOptions),
     replay: async (openOptions = {}) => (await import('./replay.ts')).replayFleet(definition, openOptions),
   };
@@ -154,6 +149,10 @@ async function closeResources(owner: string, onClose: () => unknown): Promise<vo
   }
 }
 
+const aLimit = is.rule(
+  'a positive integer or Infinity',
+  (value) => value === Infinity || (Number.isSafeInteger(value) && (value as number) > 0),
+);
 const aShare = is.required(is.integer(0, 1000));
 const TRUST_FIELDS: Readonly<Record<string, OptionRules>> = {
   uniform: { trust: aShare },
@@ -177,7 +176,6 @@ const aFleetMemory = is.shape<FleetMemoryOptions>({
   nats: (value, name) => (typeof value === 'string' ? is.text : is.object)(value, name),
   functional: is.listOf(is.string),
   trust: aTrustModel,
-  weighConfidence: is.boolean,
   conflicts: (value, name) =>
     is.object(value, name) ?? rulesProblem(value as Record<string, unknown>)?.replace(/^/, `"${name}": `) ?? null,
 });
@@ -234,7 +232,7 @@ function copyTopic<T extends object>(topic: T): T {
 }
 
 function toMemoryOptions(given: FleetMemoryOptions | undefined, embeddings: Embeddings | undefined): Partial<MemoryOptions> {
-  const { conflicts, functional, trust, weighConfidence: _, ...options } = given ?? {};
+  const { conflicts, functional, trust, ...options } = given ?? {};
   const config = { ...(conflicts && { conflicts }), ...(functional && { functional }), ...(trust && { trust }) };
   return { ...options, config, ...(embeddings === undefined ? {} : { embeddings }) };
 }
@@ -272,22 +270,4 @@ function includesContract(contracts: readonly Contract[], { type }: Contract): b
 
 function distinct(contracts: readonly Contract[]): readonly Contract[] {
   return contracts.filter((one, i) => contracts.findIndex(({ type, hash }) => type === one.type && hash === one.hash) === i);
-}
-
-/**
- * Opens a durable flow of agents, and resumes any messages that an earlier process left unfinished.
- *
- * @throws CannotStart if the agents' inputs and outputs do not connect, and in the same cases as `openHost`.
- * @throws InvalidOptionError if an option is unknown or invalid.
- * @example
- * const flow = await openFlow({ name: 'shop', home: '.skein', inputs: [Order], outputs: [Invoice], agents: [bill] });
- * await flow.send(Order, { customer: 'acme', cents: 1200 }, 'order-1');
- * await flow.settled();
- * await flow.close();
- */
-export async function openFlow<const O extends readonly Contract[] = readonly Contract[]>(
-  options: FlowOptions<O>,
-): Promise<Flow<NoInfer<O[number]>>> {
-  const flow = await openFlowWith(options, {});
-  return options.retention === undefined ? flow : (await import('./retention/flow-expiry.ts')).expireInFlow(flow, options);
 }

@@ -13,7 +13,7 @@ export type { ClusterLink, FleetSettings, NodeInfo } from './cluster/types.ts';
 export { connectInHome, type FleetConnection, findFleet } from './client/connection.ts';
 export type { ClusterOptions } from './cluster/options.ts';
 export { type SecurityOptions, SECURITY_VARIABLES } from './cluster/security/options.ts';
-export { fleet, openFlow } from './definition.ts';
+export { fleet } from './definition.ts';
 export { fleetProbes, type Readiness } from './monitoring/health.ts';
 export { clusterVitals, type ConnectorStatus, embeddedVitals, type FleetVitals } from './monitoring/vitals.ts';
 export { aFleetName, partitionDirectory } from './names.ts';

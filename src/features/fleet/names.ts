@@ -12,8 +12,9 @@ export const REQUEST_FOLDER = 'requests';
 /** A message's id ends with its partition's number as two hexadecimal digits, so there can be no more than 256 partitions. */
 export const PARTITIONS_MAX = 256;
 
+/** A host's id is a name too. It selects that host's store, whatever name the id was derived from. */
 export const aFleetName: OptionRule = is.matching(
-  /^[a-z][a-z0-9-]{0,47}$/,
+  /^(?:[a-z][a-z0-9-]{0,47}|[0-9a-f]{12})$/,
   'at most 48 lower-case letters, digits and hyphens, starting with a letter',
 );
 

@@ -43,7 +43,6 @@ export async function replayFleet(definition: FleetDefinition, how: ReplayOption
       extendContext,
       systemOutputs,
       strictReplay: options.strictReplay,
-      parseStoredInputs: options.parseStoredInputs,
     };
     return replayWith({ ...replayOptions, home, name: options.name, agents }, services);
   });
@@ -110,7 +109,6 @@ export async function checkFleet(
     extendContext,
     systemOutputs,
     strictReplay: options.strictReplay,
-    parseStoredInputs: options.parseStoredInputs,
   };
   const checked = { open: 0, failing: [] as OpenDifference[] };
   for (const partition of partitions) {

@@ -3,7 +3,7 @@ import type { Alert } from '../../core/governance/index.ts';
 import type { TraceContext } from '../../core/ports/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import type { Retention } from '../../runtime/embedded/store/pruning/retention.ts';
-import type { Agent, ApprovalRequest, FeatureFlag, Flow, FlowOptions, FlowReplayed } from './engine/index.ts';
+import type { Agent, ApprovalRequest, FeatureFlag, Flow, FlowReplayed } from './engine/index.ts';
 import type { FlowInternals } from './engine/definition/description.ts';
 import type { FlowEvent, FlowStatus, Layout } from './engine/core/index.ts';
 import type { ReplayFlowOptions } from './engine/testing/replay.ts';
@@ -15,7 +15,7 @@ import type { Readiness } from './monitoring/health.ts';
 import type { FleetMesh } from './mesh/types.ts';
 import type { RecallStore } from './memory/context-methods.ts';
 import type { RemoteCalls } from './calls/remote-calls.ts';
-import type { UserView } from './engine/flow.ts';
+import type { FlowDefinition, SharedFlowOptions, UserView } from './engine/flow.ts';
 import type { ScheduleControl } from './schedules/control.ts';
 import type { Schedule, Timetable } from './schedules/schedules.ts';
 import type { SubscribeOptions, Subscriber } from './subscriptions.ts';
@@ -23,22 +23,6 @@ import type { FleetTopic, JetStreamTopic, KafkaSinkOptions, KafkaTopic, Sink, So
 import type { UserTokenMethods } from './users/token-types.ts';
 import type { UserMethods } from './users/types.ts';
 import type { HandlerMesh } from './mesh/handler-methods.ts';
-
-/** The options that a fleet shares with `openFlow`. */
-export type SharedFlowOptions = Pick<
-  FlowOptions,
-  | 'budget'
-  | 'keepOutputs'
-  | 'keepResultsMs'
-  | 'strictReplay'
-  | 'parseStoredInputs'
-  | 'deduplicateEmitted'
-  | 'slo'
-  | 'rules'
-  | 'onOutput'
-  | 'onApproval'
-  | 'onAlert'
->;
 
 /** How long a fleet keeps its history, and optionally its agents' state. */
 export interface FleetRetention extends Retention {
@@ -97,8 +81,6 @@ export interface FleetMemoryOptions extends Pick<MemoryOptions, 'reranker' | 'on
   readonly functional?: readonly string[];
   /** How far agents believe each other's memories. Default: a reputation that starts at two thirds and follows `ctx.verify`. */
   readonly trust?: NonNullable<MemoryOptions['config']>['trust'];
-  /** With false, `ctx.recall` returns the confidence that the author stated, without applying trust. Default: true. */
-  readonly weighConfidence?: boolean;
 }
 
 /** The result of `fleet`, which accepts the contracts `C`. Export it as the default of a file for `skein up`, or call `open`. */
@@ -142,7 +124,8 @@ export interface FleetDefinition<C extends Contract = Contract> {
    * Starts the fleet in this process, and resumes the messages that an earlier process left unfinished. With `store`, the process
    * joins the fleet's cluster as a node, and the result stands for the whole fleet.
    *
-   * @throws StoreError with the code `busy` if another process runs it, and in the same cases as `openFlow`.
+   * @throws StoreError with the code `busy` if another process runs it.
+   * @throws CannotStart if the active policy does not allow it to open, or an open message has no agent any more.
    */
   open(options?: OpenFleetOptions): Promise<RunningFleet<C['type']>>;
   /**
@@ -189,7 +172,7 @@ export type FleetEvent =
 
 /** A fleet that runs in this process, and accepts contracts of the types `Types`. */
 export interface RunningFleet<Types extends string = string>
-  extends Omit<Flow<Contract, Types>, 'tell' | 'said'>, FlagControl, ScheduleControl, UserMethods, UserTokenMethods {
+  extends Flow<Contract, Types>, FlagControl, ScheduleControl, UserMethods, UserTokenMethods {
   /** The methods for the messages and schedules of one end user. */
   forUser(id: string): UserView<Types> & ScheduleControl;
   /** The fleet's name. */
@@ -274,7 +257,7 @@ export interface ShardSupport {
 }
 
 export interface ComposedFleet {
-  readonly options: Omit<FlowOptions, 'home'>;
+  readonly options: FlowDefinition;
   /** `sinks` has the names of the sinks' cursors. */
   readonly internals: FlowInternals & { readonly sinks: readonly string[] };
 }

@@ -23,7 +23,7 @@ import type { Shard, ShardOptions } from './types.ts';
 import { Values } from './values.ts';
 import { abortCancelled, runWork, type WorkContext } from './work.ts';
 
-export type { Entity, NeedAnswer, NeedOptions, Shard, ShardOptions, ShardPlan, ShardWork, WorkHandler } from './types.ts';
+export type { Entity, NeedAnswer, NeedOptions, Shard, ShardOptions, ShardWork, WorkHandler } from './types.ts';
 
 /**
  * Opens a shard: a durable worker that offers capabilities to the other shards of its state directory and can request theirs.

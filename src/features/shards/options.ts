@@ -16,6 +16,7 @@ import type { FleetActorOptions } from './core/index.ts';
 import { TRUST_MAX, TRUST_MIN, type AccessRequirement } from './core/access.ts';
 import { capabilityOf } from './offer.ts';
 import type { EntityFilter, HealthOptions, NeedOptions, ShardOptions, ShareOptions, WorkHandler } from './types.ts';
+import { refuseRemovedOptions } from '../../platform/removed-options.ts';
 
 const LEASE_MS_MAX = 60_000; // the longest allowed time to live of a heartbeat, which is set to the lease period
 
@@ -44,7 +45,6 @@ const SHARD_RULES: OptionRules<ShardOptions> = {
   work: is.recordOf(is.function),
   offers: is.listOf(is.shape({ contract: is.required(aContract), handler: is.required(is.function) })),
   concurrency: aConcurrency,
-  atOnce: aConcurrency,
   timing: is.shape({
     beatMs: is.integer(1, TIMER_MS_MAX),
     leaseMs: is.integer(3, LEASE_MS_MAX),
@@ -92,14 +92,10 @@ export interface ShardSettings {
 
 /** Validates the options and derives the shard's settings. Throws `InvalidOptionError`. */
 export function resolveShardSettings(options: ShardOptions): ShardSettings {
+  refuseRemovedOptions('openShard', 'shard', options);
   checkOptions<ShardOptions>('openShard', options, SHARD_RULES);
   const { name, kind = 'domain', origin, role, fleet: realm = 'fleet' } = options;
-  const atOnce = options.concurrency ?? options.atOnce;
-  if (options.atOnce !== undefined && options.atOnce !== atOnce) {
-    throw new InvalidOptionError(
-      `shard ${name}: "concurrency" and its deprecated alias "atOnce" have different values; remove "atOnce"`,
-    );
-  }
+  const { concurrency: atOnce } = options;
   const handlers = collectHandlers(options);
   // A helper is a shard that autoscaling starts for another shard, its `origin`. Helper names are reused, possibly on machines
   // with different signing keys, so a helper's host name includes the end of the origin's address.

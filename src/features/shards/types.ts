@@ -90,8 +90,6 @@ export interface ShardOptions {
   readonly offers?: readonly Offer[];
   /** The maximum number of handlers that run at the same time. Default: 4. */
   readonly concurrency?: number;
-  /** @deprecated Use `concurrency`. */
-  readonly atOnce?: number;
   /** Heartbeat, lease, offer and drain times in milliseconds. */
   readonly timing?: Partial<FleetTiming>;
   /**
@@ -128,9 +126,6 @@ export interface ShardOptions {
   /** Receives what a callback throws, and the storage failure that closes the shard. Default: a process warning. */
   readonly onError?: (error: Error) => void;
 }
-
-/** @deprecated Use `ShardOptions`. */
-export type ShardPlan = ShardOptions;
 
 /** One shard in a module for `skein shards spawn`, which supplies the state directory. */
 export type ShardDefinition = Omit<ShardOptions, 'home'>;

@@ -82,7 +82,7 @@ export async function runWork(call: fleet.WorkCall, aborted: AbortSignal, contex
  * flows' `NonRetryableError`, and the user's code may have loaded another copy of this package.
  */
 function isNonRetryable(error: unknown): boolean {
-  return error instanceof Error && ['GiveUp', 'NonRetryableError', 'MessageFailedError'].includes(error.name);
+  return error instanceof Error && ['NonRetryableError', 'MessageFailedError'].includes(error.name);
 }
 
 async function callHandler(

@@ -3,14 +3,16 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Type } from 'typebox';
 import { beforeEach, expect, it } from 'vitest';
-import { openHost, policyFiles, policyState } from '../../../src/entry/index.ts';
-import { catalogue, CHANGED_WITHOUT_MINOR, work } from '../../../src/core/contracts/index.ts';
+import { openHost } from '../../../src/entry/index.ts';
+import { policyFiles, policyState } from '../../../src/platform/policy/policy.ts';
+import { catalogue, work } from '../../../src/core/contracts/index.ts';
 import { contractDocument } from '../../../src/core/governance/index.ts';
 import type { Actor } from '../../../src/core/ports/index.ts';
 import { type Contract, type ContractTerms, defineContract } from '../../../src/core/protocol/index.ts';
 import { until } from '../../support/poll.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { activate, NO_AGENTS, reviewer, type TestReviewer, writePolicy } from './reviewers.ts';
+import { CHANGED_WITHOUT_MINOR } from '../../../src/migrations/platform/policy/contract-hashes.ts';
 
 let top: string;
 let reviewers: TestReviewer[];
@@ -84,7 +86,9 @@ it('a built-in contract that changed since a release stays compatible with signe
     .trim()
     .split('\n')
     .slice(1);
-  const changed = lines.map((line) => line.split(' ')).filter(([type, , hash]) => !current.get(type).hash.startsWith(hash));
+  const changed = lines
+    .map((line) => line.split(' '))
+    .filter(([type, , hash]) => current.get(type)?.hash.startsWith(hash) === false);
   expect(changed).not.toEqual([]);
   const isListed = (hash) => [...CHANGED_WITHOUT_MINOR].some((listed) => listed.startsWith(hash));
   const sameMinor = changed.filter(([type, minor, hash]) => current.get(type).minor <= Number(minor) && !isListed(hash));

@@ -3,7 +3,13 @@ import { appendFileSync, cpSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { type ActivationReport, compareWithEngine, loadPolicy, openGate, policyFiles } from '../../../src/entry/index.ts';
+import {
+  type ActivationReport,
+  compareWithEngine,
+  loadPolicy,
+  openGate,
+  policyFiles,
+} from '../../../src/platform/policy/policy.ts';
 import { openActiveGate } from '../../../src/platform/policy/gate.ts';
 import { policyStore } from '../../../src/platform/policy/ledger.ts';
 import { catalogue } from '../../../src/core/contracts/index.ts';

@@ -2,7 +2,7 @@
 import { existsSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { loadPolicy, policyFiles, shadowPolicy } from '../../../src/entry/index.ts';
+import { loadPolicy, policyFiles, shadowPolicy } from '../../../src/platform/policy/policy.ts';
 import { blocksOf } from '../../manual/examples.ts';
 import { openActiveGate } from '../../../src/platform/policy/gate.ts';
 import { ruleGate } from '../../../src/core/host/index.ts';

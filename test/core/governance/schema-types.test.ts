@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { compareWithEngine, loadPolicy } from '../../../src/entry/index.ts';
+import { compareWithEngine, loadPolicy } from '../../../src/platform/policy/policy.ts';
 import { createGate, makePolicySet } from '../../../src/core/governance/index.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 

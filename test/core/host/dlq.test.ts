@@ -10,7 +10,7 @@ import type { Commit } from '../../../src/core/ports/index.ts';
 import { makeEnvelope } from '../../../src/core/protocol/index.ts';
 import { readJournal, SqliteStore, verifyLedger } from '../../../src/runtime/embedded/index.ts';
 import { readStore } from '../../../src/runtime/embedded/store/reading.ts';
-import type { Fleet } from '../../../src/entry/index.ts';
+import type { Runs } from '../../../src/entry/index.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { fleetOf, skein } from '../../surfaces/cli/fake.ts';
 import { Order, SmallWorld } from './world.ts';
@@ -117,7 +117,7 @@ it('dropping a dead letter is recorded in the store and the ledger, and a missin
 it('skein dlq lists, shows, retries and drops dead letters by key suffix', async () => {
   const { letter } = poisoned();
   const { store } = await stored(letter);
-  const fleet: Partial<Fleet> = { home: directory, deadLetters: async () => ({ ok: true, value: readDeadLetterRecords(store) }) };
+  const fleet: Partial<Runs> = { home: directory, deadLetters: async () => ({ ok: true, value: readDeadLetterRecords(store) }) };
   const call = async (...words: string[]): Promise<{ code: number; out: string; err: string }> =>
     skein(['dlq', ...words, '--run', '1'], { world: fleetOf(fleet), env: { NO_COLOR: '1' } }).done;
   expect((await call()).out).toMatch(/1 dead letter\n +in\/\.\.\.000000000001 .*\n +corrupt/);

@@ -1,7 +1,7 @@
 /** Agents that move between hosts while others go on talking to them, whatever connects the hosts. */
 import { Type } from 'typebox';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { type HostPlan, openHost, type OpenHost } from '../../../src/platform/open-host.ts';
+import { type HostOptions, openHost, type OpenHost } from '../../../src/platform/open-host.ts';
 import { host as own } from '../../../src/core/contracts/index.ts';
 import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../src/core/ports/index.ts';
 import { defineContract } from '../../../src/core/protocol/index.ts';
@@ -66,7 +66,7 @@ class Steps implements Actor {
 }
 
 let home = '';
-let place: Partial<HostPlan> = {};
+let place: Partial<HostOptions> = {};
 const hosts = new Map<string, OpenHost>();
 
 async function open(name: string): Promise<OpenHost> {
@@ -92,7 +92,7 @@ async function move(from: OpenHost, to: OpenHost): Promise<void> {
 }
 
 /** `where`: what hosts are opened with, beside one home. */
-export function movesConformance(name: string, where: () => Partial<HostPlan>): void {
+export function movesConformance(name: string, where: () => Partial<HostOptions>): void {
   describe(`an agent that moves ${name}`, () => {
     beforeEach(() => {
       home = temporaryDirectory('moves');

@@ -3,7 +3,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { Cleanups } from '../../../src/features/fleet/mesh/cleanups.ts';
 import { remoteTargets } from '../../../src/features/fleet/mesh/gather/gather-remote.ts';
 import { GatherSession } from '../../../src/features/fleet/mesh/gather/gather-session.ts';
-import { agent, connectFleet, defineContract, fleet, joinMesh, openFlow, Type } from '../../../src/entry/index.ts';
+import { agent, connectFleet, defineContract, fleet, joinMesh, Type } from '../../../src/entry/index.ts';
 import { main, processSurface } from '../../../src/surfaces/cli/index.ts';
 import { newHome, opened } from './running-fleets.ts';
 
@@ -172,7 +172,6 @@ describe("a fleet's gather", () => {
     const app = await opened(fleet({ name: 'votes', agents: [...agents, caller] }));
     await expect(app.call(Vote, tea)).rejects.toThrow('offered by both a and b');
     await expect(app.call(Start, {})).rejects.toThrow('offered by both a and b');
-    await expect(openFlow({ name: 'votes', home: newHome(), agents })).rejects.toThrow('offered by both a and b');
   });
 
   it('neither repeats a call nor loses an outcome when every relayed request runs twice', async () => {

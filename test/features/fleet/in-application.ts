@@ -28,20 +28,15 @@ export function applicationTests(newPlace) {
 
   it('parses a stored message with the current contract, and retries it once that accepts it', async () => {
     const place = await newPlace();
-    const deploy = (fields, options) => {
+    const deploy = (fields) => {
       const Signup = defineContract('signup', z.object(fields));
       const welcome = agent('welcome', { offers: [Signup] }, (data, ctx) => ctx.waitForSignal('go').then(() => data));
-      return place.open(fleet({ name: 'site', agents: [welcome], ...options })).then((app) => ({ app, Signup }));
+      return place.open(fleet({ name: 'site', agents: [welcome] })).then((app) => ({ app, Signup }));
     };
     const email = z.string();
     const first = await deploy({ email });
-    for (const id of ['a', 'b']) await first.app.send(first.Signup, { email: 'ada' }, { id });
+    await first.app.send(first.Signup, { email: 'ada' }, { id: 'a' });
     await first.app.drain();
-
-    const unparsed = (await deploy({ email, plan: z.string() }, { parseStoredInputs: false })).app;
-    await unparsed.signal('b', 'go');
-    expect(await unparsed.result('b')).toEqual({ email: 'ada' });
-    await unparsed.drain();
 
     const strict = (await deploy({ email, plan: z.string() })).app;
     await strict.signal('a', 'go');
@@ -64,8 +59,8 @@ export function applicationTests(newPlace) {
     const source = agent('source', { inputs: [Tick], outputs: [Signal] }, ({ bar }, ctx) => {
       for (let i = 0; i < 2; i++) ctx.emit(Signal, { bar });
     });
-    const run = async (ticks, options) => {
-      const definition = fleet({ name: 'desk', agents: [source, receiver('risk'), receiver('desk')], ...options });
+    const run = async (ticks) => {
+      const definition = fleet({ name: 'desk', agents: [source, receiver('risk'), receiver('desk')] });
       const app = await place.open(definition, { onEvent: (event) => event.kind === 'duplicate' && drops.push(event.detail) });
       await Promise.all(ticks.map(([user, bar]) => app.send(Tick, { user, bar })));
       await app.settled();
@@ -77,7 +72,6 @@ export function applicationTests(newPlace) {
     expect(await run(ticks)).toEqual(['desk ann 1', 'desk bo 1', 'risk ann 1', 'risk bo 1']);
     expect(drops).toEqual(Array(16).fill(expect.stringContaining('the same bar')));
     expect(await run([...ticks, ['ann', '2']])).toEqual(['desk ann 2', 'risk ann 2']);
-    expect(await run([['ann', '2']], { deduplicateEmitted: false })).toHaveLength(4);
   });
 
   it('drops an emitted duplicate that has another ordering key, and keeps the order of the rest', async () => {

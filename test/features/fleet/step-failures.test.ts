@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { agent, defineContract, fleet, GiveUp, NonRetryableError, simulateFleet, Type } from '../../../src/entry/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../src/entry/index.ts';
 
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
 const Job = defineContract('job', Type.Object({ key: Type.String() }), { orderingKey: 'key' });
@@ -77,19 +77,6 @@ describe('retrying a failed step', () => {
     expect(seen.cause).toMatchObject({ name: 'TypeError', code: 'ECONNREFUSED' });
     expect(error).toMatchObject({ name: 'PaymentError', cause: { name: 'TypeError', message: 'refused' } });
     expect(error.stack).toMatch(/step-failures\.test\.ts\S*:\d+/);
-  });
-
-  it('preserves the error names NonRetryableError and GiveUp', () => {
-    expect(new NonRetryableError().name).toBe('NonRetryableError');
-    expect(new GiveUp()).toMatchObject({ name: 'GiveUp', code: 'non-retryable' });
-    class Declined extends GiveUp {}
-    const is = (error) => [error instanceof GiveUp, error instanceof NonRetryableError, error instanceof Declined];
-    expect([new GiveUp(), new NonRetryableError(), new Declined(), new Error('x')].map(is)).toEqual([
-      [true, true, false],
-      [true, true, false],
-      [true, true, true],
-      [false, false, false],
-    ]);
   });
 });
 

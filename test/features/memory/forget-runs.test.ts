@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { openMemory, rememberRuns } from '../../../src/entry/index.ts';
+import { openMemory } from '../../../src/entry/index.ts';
+import { rememberRuns } from '../../../src/features/run/history/run-memory.ts';
 import { loadPlanningHistory } from '../../../src/features/run/history/run-memory.ts';
 import { repository, request, runToEnd, shell } from '../run/repositories.ts';
 

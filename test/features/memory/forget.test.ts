@@ -1,7 +1,8 @@
 /** Erasure and redaction on real stores. Each test looks for the text in the files. */
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it } from 'vitest';
-import { dropScope, forgetMemory, type Memory, type MemoryOptions, openMemory, sharing } from '../../../src/entry/index.ts';
+import { forgetMemory, type Memory, type MemoryOptions, openMemory, sharing } from '../../../src/entry/index.ts';
+import { dropScope } from '../../../src/features/memory/open.ts';
 import { memory } from '../../../src/core/contracts/index.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { skein } from '../../surfaces/cli/fake.ts';

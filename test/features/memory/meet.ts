@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { Transform } from 'node:stream';
-import { type Memory, type MemoryPlan, type Sharing, type StreamSync, syncOverStream } from '../../../src/entry/index.ts';
+import { type Memory, type MemoryOptions, type Sharing, type StreamSync, syncOverStream } from '../../../src/entry/index.ts';
 import { readFiles } from '../../support/stored-files.ts';
 
 /** Every byte that went over a line of this process. */
@@ -20,8 +20,8 @@ function both(socket: Socket) {
 }
 
 export async function syncReplicas(
-  a: MemoryPlan,
-  b: MemoryPlan,
+  a: MemoryOptions,
+  b: MemoryOptions,
   shares: readonly [readonly string[] | Sharing, readonly string[] | Sharing],
   settles?: (opened: Memory) => Promise<boolean>,
 ): Promise<StreamSync> {

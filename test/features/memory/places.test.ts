@@ -1,7 +1,8 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { describe, expect, it } from 'vitest';
-import { dropScope, type Memory, openMemory, sharing } from '../../../src/entry/index.ts';
+import { type Memory, openMemory, sharing } from '../../../src/entry/index.ts';
+import { dropScope } from '../../../src/features/memory/open.ts';
 import { memory } from '../../../src/core/contracts/index.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { transferredBytes, filesContaining, syncReplicas as meetOver } from './meet.ts';

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { rememberRuns, forgetRuns, openMemory } from '../../../src/entry/index.ts';
+import { openMemory } from '../../../src/entry/index.ts';
+import { rememberRuns, forgetRuns } from '../../../src/features/run/history/run-memory.ts';
 import { join } from 'node:path';
 import { fleetOf, git, repository, request, runToEnd, shell } from '../run/repositories.ts';
 

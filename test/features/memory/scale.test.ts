@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { memoryCheckpoint, memoryIdentity } from '../../../src/features/memory/index.ts';
 import { decodeRecords, encodeRecord } from '../../../src/features/memory/storage/encoding.ts';
-import { type Memory, type MemoryPlan, openMemory } from '../../../src/entry/index.ts';
+import { type Memory, type MemoryOptions, openMemory } from '../../../src/entry/index.ts';
 import { canonicalJson } from '../../../src/core/kernel/index.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { engram } from './recall-index.ts';
@@ -18,7 +18,7 @@ function learnAll(opened: Memory, from: number, to: number): Promise<string[]> {
   return Promise.all(Array.from({ length: to - from }, (_, n) => opened.learn({ text: note(from + n) })));
 }
 
-async function filled(count: number, more: Partial<MemoryPlan> = {}): Promise<{ options: MemoryPlan; ids: string[] }> {
+async function filled(count: number, more: Partial<MemoryOptions> = {}): Promise<{ options: MemoryOptions; ids: string[] }> {
   const options = { home: temporaryDirectory('scale'), agent, ...more };
   const opened = await openMemory(options);
   const ids = await learnAll(opened, 0, count);
@@ -26,7 +26,7 @@ async function filled(count: number, more: Partial<MemoryPlan> = {}): Promise<{ 
   return { options, ids };
 }
 
-async function reopened(options: MemoryPlan): Promise<Memory> {
+async function reopened(options: MemoryOptions): Promise<Memory> {
   const opened = await openMemory(options);
   onTestFinished(() => opened.close());
   return opened;

@@ -1,7 +1,8 @@
 import { cpSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { type Card, type Memory, type MemoryPlan, openMemory, rekeyMemory, sharing } from '../../../src/entry/index.ts';
+import { type Card, type Memory, type MemoryOptions, openMemory, sharing } from '../../../src/entry/index.ts';
+import { rekeyMemory } from '../../../src/features/memory/open.ts';
 import { memory } from '../../../src/core/contracts/index.ts';
 import { memoryIdentity } from '../../../src/features/memory/keys.ts';
 import { personAgent } from '../../../src/features/memory/names.ts';
@@ -77,17 +78,17 @@ describe('a relay between two replicas that never connect directly', () => {
   it('forwards only their shared scope and stores no plaintext', async ({ annotate }) => {
     await annotate('opens three stores several times');
     const [laptop, desktop, server] = ['laptop', 'desktop', 'server'].map((name) => ({ home: temporaryDirectory(name) })) as [
-      MemoryPlan,
-      MemoryPlan,
-      MemoryPlan,
+      MemoryOptions,
+      MemoryOptions,
+      MemoryOptions,
     ];
-    const cardOf = async (plan: MemoryPlan): Promise<Card> => {
+    const cardOf = async (plan: MemoryOptions): Promise<Card> => {
       const { address: host, keys, box } = await memoryIdentity(plan);
       return { agent: personAgent(), host, key: hex(keys.publicKey), box };
     };
     const [reader, relay] = [await cardOf(desktop), await cardOf(server)];
     let opened = await openMemory(laptop);
-    const { id, scope } = await opened.seal('reef');
+    const { id, scope } = await opened.federateEncrypted('reef');
     await opened.admit(id, reader);
     await opened.admit(id, relay, 'relay');
     await opened.learn({ text: 'the anemone is at quay 4', scope });

@@ -2,7 +2,8 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import { type LiveMesh, openMesh, serveMesh } from '../../../src/entry/index.ts';
+import { serveMesh } from '../../../src/compat/mesh/control.ts';
+import { type LiveMesh, openMesh } from '../../../src/entry/index.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { skein } from '../../surfaces/cli/fake.ts';
 

@@ -2,7 +2,8 @@
 import { chmodSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { Desk, type LiveMesh, openMesh, programsFor, type Where } from '../../../src/entry/index.ts';
+import { programsFor } from '../../../src/compat/mesh/programs.ts';
+import { Desk, type LiveMesh, openMesh, type Where } from '../../../src/entry/index.ts';
 import { HaltRegister, openOperator, type Operator } from '../../../src/runtime/embedded/index.ts';
 import { until } from '../../support/poll.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';

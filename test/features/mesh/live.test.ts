@@ -2,7 +2,8 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { Desk, type MeshReport, openMesh, restoreBackup } from '../../../src/entry/index.ts';
+import { restoreBackup } from '../../../src/compat/mesh/backup.ts';
+import { Desk, type MeshReport, openMesh } from '../../../src/entry/index.ts';
 import { meshPage } from '../../../src/surfaces/report/index.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 

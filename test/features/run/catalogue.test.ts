@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { AgentChoice, CheckChoice, Fleet, LiveRun, Prepared, RunRequest, RunView } from '../../../src/entry/index.ts';
+import type { AgentChoice, CheckChoice, Runs, LiveRun, Prepared, RunRequest, RunView } from '../../../src/entry/index.ts';
 import { detectSandbox } from '../../../src/runtime/embedded/index.ts';
 import { exitStatus } from '../../../src/surfaces/shared/summary.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -31,13 +31,13 @@ function oneTaskPerAgent(top: string, commands: Readonly<Record<string, string>>
   return request(top, { tasksFile: file, agents: agents(commands), checks: [CHECK], attemptsMax: 1, ...over });
 }
 
-async function prepared(fleet: Fleet, wish: RunRequest): Promise<Prepared> {
+async function prepared(fleet: Runs, wish: RunRequest): Promise<Prepared> {
   const answer = await fleet.prepare(wish);
   if (!answer.ok) throw new Error(`${answer.problem.what} ${answer.problem.details.join('; ')}`);
   return answer.value;
 }
 
-async function started(fleet: Fleet, wish: RunRequest): Promise<LiveRun> {
+async function started(fleet: Runs, wish: RunRequest): Promise<LiveRun> {
   const live = await fleet.start(await prepared(fleet, wish));
   if (!live.ok) throw new Error(live.problem.what);
   return live.value;

@@ -2,7 +2,7 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { openFleet } from '../../../src/entry/index.ts';
+import { openRuns } from '../../../src/entry/index.ts';
 import { main } from '../../../src/surfaces/cli/index.ts';
 import type { Surface } from '../../../src/surfaces/shared/index.ts';
 import type { RunSummary } from '../../../src/surfaces/shared/schema.ts';
@@ -120,7 +120,7 @@ export async function runInProcess(
     platform: process.platform,
     versions: { skein: '0.0.0', node: process.versions.node, platform: process.platform },
     packs: async () => [],
-    openRuns: openFleet,
+    openRuns,
     now: () => Date.now(),
     ask: async () => null,
     every: () => () => {},

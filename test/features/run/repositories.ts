@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { type Fleet, openFleet, type RunRequest, type RunView } from 'skein';
+import { type Runs, openRuns, type RunRequest, type RunView } from 'skein';
 import { hasFullSandbox } from 'skein/runs';
 import { atFileEnd } from '../../leavings.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -84,14 +84,14 @@ export function shell(name: string, command: string): RunRequest['agents'][numbe
   return { name, spec: `sh:${command}`, args: [], passEnv: [], timeoutMs: 20_000, attemptPrice: 0 };
 }
 
-export async function fleetOf(top: string): Promise<Fleet> {
-  const opened = await openFleet(top);
+export async function fleetOf(top: string): Promise<Runs> {
+  const opened = await openRuns(top);
   if (!opened.ok) throw new Error(opened.problem.what);
   return opened.value;
 }
 
 /** From request to the last committed state. */
-export async function runToEnd(top: string, wish: RunRequest): Promise<{ fleet: Fleet; view: RunView }> {
+export async function runToEnd(top: string, wish: RunRequest): Promise<{ fleet: Runs; view: RunView }> {
   const fleet = await fleetOf(top);
   const prepared = await fleet.prepare(wish);
   if (!prepared.ok) throw new Error(`${prepared.problem.what} ${prepared.problem.details.join('; ')}`);

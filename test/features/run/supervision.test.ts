@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { Fleet, RunView } from '../../../src/entry/index.ts';
+import type { Runs, RunView } from '../../../src/entry/index.ts';
 import { CALCULATOR, git, repository, request, runToEnd, shell } from './repositories.ts';
 
 const TASKS = `
@@ -27,7 +27,7 @@ const AGENTS = {
 
 describe('a run with well-behaved and misbehaving agents', () => {
   let top: string;
-  let fleet: Fleet;
+  let fleet: Runs;
   let view: RunView;
   const task = (id: string): RunView['tasks'][number] => view.tasks.find((each) => each.spec.id === id)!;
   beforeAll(async () => {

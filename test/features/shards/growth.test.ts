@@ -16,7 +16,7 @@ beforeEach(() => {
 /** A shard with one place that may get one helper. `seen`: who was there, with what roles. `alone`: closes it once it is. */
 async function openWatchedShard(work: Readonly<Record<string, WorkHandler>>, fullMs: number) {
   const growth = { fullMs, idleMs: 400, coolMs: 400, helpersMax: 1 };
-  const app = await openShard({ home, name: 'app', work, atOnce: 1, growth, timing: { beatMs: 50 } });
+  const app = await openShard({ home, name: 'app', work, concurrency: 1, growth, timing: { beatMs: 50 } });
   const seen = new Set<string>();
   let names: readonly string[] = [];
   const look = async (): Promise<void> => {
@@ -70,7 +70,7 @@ describe('shards', () => {
   it('stop a helper shard that is still starting when they close', async ({ annotate }) => {
     await annotate('opens a host for the helper, twice');
     const work = { self_healing: () => new Promise(() => {}) };
-    const app = await openShard({ home, name: 'app', work, atOnce: 1, growth: { fullMs: 0 }, timing: { beatMs: 50 } });
+    const app = await openShard({ home, name: 'app', work, concurrency: 1, growth: { fullMs: 0 }, timing: { beatMs: 50 } });
     for (const n of [1, 2]) void app.need('self_healing', n).catch(() => {});
     await until(() => readdirSync(join(home, 'hosts')).length === 2, POLLING);
     await app.close();

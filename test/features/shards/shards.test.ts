@@ -2,7 +2,7 @@
 import { basename, join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { type Entity, openShard, type Shard, type ShardPlan, type ShardWork } from '../../../src/entry/index.ts';
+import { type Entity, openShard, type Shard, type ShardOptions, type ShardWork } from '../../../src/entry/index.ts';
 import { changeStored } from '../../../src/platform/host-commands.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
@@ -18,8 +18,8 @@ afterEach(async () => {
   for (const each of open) await each.close();
 });
 
-async function shard(name: string, work: ShardPlan['work'] = {}, atOnce = 4): Promise<Shard> {
-  const opened = await openShard({ home, name, work, atOnce, timing: TIMING });
+async function shard(name: string, work: ShardOptions['work'] = {}, atOnce = 4): Promise<Shard> {
+  const opened = await openShard({ home, name, work, concurrency: atOnce, timing: TIMING });
   open.push(opened);
   return opened;
 }

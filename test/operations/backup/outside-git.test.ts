@@ -3,15 +3,15 @@ import { join } from 'node:path';
 import { beforeEach, expect, it } from 'vitest';
 import { backUp } from '../../../src/operations/backup/backup.ts';
 import { restore } from '../../../src/operations/backup/restore.ts';
-import { agent, defineContract, openFleet, openFlow, Type } from '../../../src/entry/index.ts';
+import { agent, defineContract, fleet, openRuns, Type } from '../../../src/entry/index.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const Note = defineContract('desk.event.note.v1', Type.Object({}));
 const common = { passphrase: null, onStep() {} };
 let [top, home, file] = ['', '', ''];
 
-const open = () => openFlow({ name: 'desk', home, inputs: [Note], agents: [agent('read', { inputs: [Note] }, () => {})] });
-const ledgersIn = async (directory: string) => (await (await openFleet(top, { home: directory })).value.verifyAll(null)).value;
+const open = () => fleet({ name: 'desk', inputs: [Note], agents: [agent('read', { inputs: [Note] }, () => {})] }).open({ home });
+const ledgersIn = async (directory: string) => (await (await openRuns(top, { home: directory })).value.verifyAll(null)).value;
 
 beforeEach(async () => {
   top = temporaryDirectory('plain');

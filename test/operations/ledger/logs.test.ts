@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { beforeAll, describe, expect, it } from 'vitest';
 import {
-  type Fleet,
+  type Runs,
   forgetMemory,
   type LedgerReport,
   openHost,
@@ -27,7 +27,7 @@ import { fleetOf, git, repository, request, runToEnd, shell } from '../../featur
 const FILES = { 'sum.js': '// teh sum\n', 'check.sh': 'grep -q . sum.js\n', 'skein.yaml': 'checks: ["sh check.sh"]\n' };
 
 let top = '';
-let fleet: Fleet;
+let fleet: Runs;
 let store = '';
 let entries = 0;
 let task = '';

@@ -4,7 +4,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { HtmlRenderer, Parser } from 'commonmark';
 import { beforeAll, describe, expect, it, vi } from 'vitest';
 import { buildPostmortem, GROUPED_ROWS_MAX } from '../../../src/operations/ledger/postmortem/build.ts';
-import { agent, defineContract, fleet, NonRetryableError, openFleet, Type } from '../../../src/entry/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, openRuns, Type } from '../../../src/entry/index.ts';
 import { encodeLedgerHeader } from '../../../src/core/protocol/ledger.ts';
 import { blockOf, blocksOf, scratchProject } from '../../manual/examples.ts';
 import { documentOf } from '../../features/fleet/running-fleets.ts';
@@ -28,7 +28,7 @@ describe('the post-mortem of a fleet', { timeout: 120_000 }, () => {
     await vi.waitUntil(async () => (await shop.approvals()).length + (await shop.deadLetters()).length === 4, 60_000);
     await documentOf(project, 'skein approve --all -m checked');
     await shop.settled();
-    const { value: control } = await openFleet(project.directory, { home });
+    const { value: control } = await openRuns(project.directory, { home });
     const { value: halt } = await control.halt({ scope: 'global', level: 'HALTED', reason: 'too many declines', key: null });
     await shop.send(Pay, { cents: 2 });
     await control.resumeHalt(halt.id, 'fixed', null);

@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it, vi } from 'vitest';
-import type { Fleet, RunView } from '../../../src/entry/index.ts';
+import type { Runs, RunView } from '../../../src/entry/index.ts';
 import { openHome } from '../../../src/platform/halt/halts.ts';
 import { HaltRegister, repositoryPlaces } from '../../../src/runtime/embedded/index.ts';
 import type { RunSummary } from '../../../src/surfaces/shared/schema.ts';
@@ -132,7 +132,7 @@ it('an attempt still queued during the gradual resume after a halt costs nothing
   const agents = [{ ...shell('paid', `echo >> ${log}; exec sleep 60`), attemptPrice: 2_000_000, timeoutMs: 60_000 }];
   const fleet = await fleetOf(top);
   const began = (): number => (existsSync(log) ? readFileSync(log, 'utf8').length : 0);
-  const halted = async (sitting: Awaited<ReturnType<Fleet['start']>>, programs: number): Promise<RunView> => {
+  const halted = async (sitting: Awaited<ReturnType<Runs['start']>>, programs: number): Promise<RunView> => {
     if (!sitting.ok) throw new Error(sitting.problem.what);
     await until(() => began() === programs, { what: 'programs work', timeout: 20_000 });
     if (programs === 3) {

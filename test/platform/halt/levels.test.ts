@@ -4,7 +4,7 @@ import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { agent, defineContract, fleet, openFlow, openMesh, openShard, Type } from '../../../src/entry/index.ts';
+import { agent, defineContract, fleet, openMesh, openShard, Type } from '../../../src/entry/index.ts';
 import { main } from '../../../src/surfaces/cli/main.ts';
 import { processSurface } from '../../../src/surfaces/cli/process.ts';
 import { hasCluster, useCluster } from '../../cluster/cluster.ts';
@@ -50,10 +50,6 @@ async function shards({ home, work }, more = {}) {
 
 /** `begin` asks for a piece of work, again if need be. `hasNoLongWork`: nothing of it can be running when the halt arrives. */
 const FEATURES = {
-  async flow({ home, work }) {
-    const flow = closing(await openFlow({ name: 'desk', home, agents: [workerFor(work)] }));
-    return { begin: (text) => flow.send(Job, text, text) };
-  },
   async fleet({ home, work }) {
     const app = closing(await fleet({ name: 'desk', agents: [workerFor(work)] }).open({ home }));
     return { begin: (text) => app.call(Job, text, text) };

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { allHosts, type HostPlan, openHost, type OpenHost } from '../../../src/platform/open-host.ts';
+import { allHosts, type HostOptions, openHost, type OpenHost } from '../../../src/platform/open-host.ts';
 import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../src/core/ports/index.ts';
 import { ContractRegistry, makeEnvelope, revokeKey, SeedSigner, succeedKey } from '../../../src/core/protocol/index.ts';
 import { HaltRegister, MachineBus, openKeys } from '../../../src/runtime/embedded/index.ts';
@@ -59,7 +59,7 @@ class Notes implements Actor {
   }
 }
 
-async function startHost(name: string, more: Partial<HostPlan> = {}): Promise<OpenHost> {
+async function startHost(name: string, more: Partial<HostOptions> = {}): Promise<OpenHost> {
   const host = await openHost({ realm: REALM, name, home, rooms: [() => new Notes(name)], ...more });
   opened.push(host);
   return host;

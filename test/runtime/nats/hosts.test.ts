@@ -3,7 +3,7 @@ import type { ChildProcess } from 'node:child_process';
 import { copyFileSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { openShard, type Shard, type ShardPlan } from '../../../src/entry/index.ts';
+import { openShard, type Shard, type ShardOptions } from '../../../src/entry/index.ts';
 import { until } from '../../support/poll.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { kill, killAll, numbers, report, startHost, to, sendCommand } from '../bus/host-processes.ts';
@@ -82,7 +82,7 @@ describe.skipIf(!hasNats)('hosts on several machines (needs nats-server)', () =>
 
   it('share work as shards and take over the work of a crashed host', async () => {
     const open: Shard[] = [];
-    const shard = async (name: string, work: ShardPlan['work'] = {}): Promise<Shard> => {
+    const shard = async (name: string, work: ShardOptions['work'] = {}): Promise<Shard> => {
       const timing = { beatMs: 50, leaseMs: 600, offerMs: 100, drainMs: 200 };
       const opened = await openShard({ home: homeOf(name), name, nats: server.url, work, timing });
       open.push(opened);

@@ -3,7 +3,7 @@ import { copyFileSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Msg } from '@nats-io/transport-node';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { allHosts, type HostPlan, openHost, type OpenHost } from '../../../src/platform/open-host.ts';
+import { allHosts, type HostOptions, openHost, type OpenHost } from '../../../src/platform/open-host.ts';
 import type { Context, Effects, Actor, ActorInput } from '../../../src/core/ports/index.ts';
 import { makeEnvelope } from '../../../src/core/protocol/index.ts';
 import { NatsClient } from '../../../src/runtime/nats/index.ts';
@@ -45,7 +45,7 @@ describe.skipIf(!hasNats)('hosts connected through NATS (needs nats-server)', ()
     query: () => null,
   });
 
-  const startHost = async (name: string, more: Partial<HostPlan> = {}): Promise<OpenHost> => {
+  const startHost = async (name: string, more: Partial<HostOptions> = {}): Promise<OpenHost> => {
     const home = join(directory, name);
     mkdirSync(home);
     if (opened.length > 0) copyFileSync(join(directory, 'a', 'realm.seed'), join(home, 'realm.seed'));

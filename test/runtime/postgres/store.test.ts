@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { readdirSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { openFlowWith } from '../../../src/features/fleet/engine/open.ts';
+import { openEngine } from '../../../src/features/fleet/engine/open.ts';
 import { agent, defineContract, Type } from '../../../src/entry/index.ts';
 import { Database, postgresBackend, PostgresStore } from '../../../src/runtime/postgres/index.ts';
 import { recordsConformance } from '../../core/ports/records.ts';
@@ -156,7 +156,10 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
     const start = async () => {
       const home = temporaryDirectory('node');
       const backend = postgresBackend({ database, owner: 'shop', lost: new AbortController().signal });
-      const flow = await openFlowWith({ name: 'shop', home, inputs: [Order], agents: [bill] }, { backend });
+      const flow = await openEngine(
+        { name: 'shop', home, inputs: [Order], outputs: [], agents: [bill] },
+        { fleet: 'shop', backend },
+      );
       onTestFinished(() => flow.close());
       return { flow, home };
     };

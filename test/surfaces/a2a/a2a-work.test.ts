@@ -5,7 +5,8 @@ import { setImmediate as settled } from 'node:timers/promises';
 import * as core from '@a2a-js/sdk';
 import * as server from '@a2a-js/sdk/server';
 import { expect, it } from 'vitest';
-import { identityOf, type KeptRecords } from '../../../src/entry/index.ts';
+import { type SurfaceRecords } from '../../../src/platform/surface-records.ts';
+import { readProcessIdentity } from '../../../src/runtime/embedded/process-identity.ts';
 import { DurableTaskStore, RunExecutor } from '../../../src/surfaces/a2a/run-executor.ts';
 import type { Call, Calls } from '../../../src/surfaces/shared/calls.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -32,7 +33,7 @@ async function serving(left: object | null = null, flags: readonly string[] = []
   const old = { id: 'old', status: { state: 'TASK_STATE_WORKING' }, history: [words], metadata: left };
   const kept = new Map(left === null ? [] : [['old', old]]);
   const put = async (key: string, value: typeof old): Promise<void> => void kept.set(key, value);
-  const tasks = new DurableTaskStore({ before: new Map(kept), put } as unknown as KeptRecords, sdk);
+  const tasks = new DurableTaskStore({ before: new Map(kept), put } as unknown as SurfaceRecords, sdk);
   const buses = new sdk.DefaultExecutionEventBusManager();
   const work = new RunExecutor({ sdk, calls: { start } as unknown as Calls, flags, tasks, buses });
   const handler = new sdk.DefaultRequestHandler(sdk.AgentCard.fromJSON({}), tasks, work, buses);
@@ -78,7 +79,7 @@ it('cancels a queued task at once and leaves the others queued', async () => {
 it('stops the run that an earlier process began when its task is cancelled', async () => {
   const run = spawn('sleep', ['10']);
   const ended = once(run, 'exit');
-  const { cancel } = await serving({ run: '1', began: { at: '', by: identityOf(run.pid!) } });
+  const { cancel } = await serving({ run: '1', began: { at: '', by: readProcessIdentity(run.pid!) } });
   await cancel('old');
   expect(await ended).toEqual([null, 'SIGTERM']);
 });

@@ -1,6 +1,6 @@
 /** `skein` in a process of its own with a run in memory: it goes on until it is told to stop. Started by signals.test.ts. */
 import { start } from '../../../src/surfaces/cli/process.ts';
-import type { Fleet } from '../../../src/entry/index.ts';
+import type { Runs } from '../../../src/entry/index.ts';
 import { FakeRun, fleetOf, task, view } from './fake.ts';
 
 const tasks = [task('parse', 'fix the parser', { state: 'working' })];
@@ -16,4 +16,4 @@ class Obedient extends FakeRun {
   }
 }
 
-await start(async () => ({ ok: true, value: fleetOf({ live: new Obedient(going) }).fleet as Fleet }));
+await start(async () => ({ ok: true, value: fleetOf({ live: new Obedient(going) }).fleet as Runs }));

@@ -4,7 +4,8 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { Check } from 'typebox/value';
 import { expect, test } from 'vitest';
-import { EXTRAS, openFleet } from '../../../src/entry/index.ts';
+import { openRuns } from '../../../src/entry/index.ts';
+import { EXTRAS } from '../../../src/operations/repo/optional-packages.ts';
 import { main, processSurface } from '../../../src/surfaces/cli/index.ts';
 import { SCHEMAS, type Surface } from '../../../src/surfaces/shared/index.ts';
 import { SqliteStore } from '../../../src/runtime/embedded/index.ts';
@@ -25,7 +26,7 @@ async function doctor(cwd: string): Promise<{ code: number; document: DoctorDocu
     colors: 1,
   });
   const env = { NO_COLOR: '1', LANG: 'C.UTF-8' };
-  const surface = { ...processSurface(openFleet), cwd, env, stdout: terminal('stdout'), stderr: terminal('stderr') };
+  const surface = { ...processSurface(openRuns), cwd, env, stdout: terminal('stdout'), stderr: terminal('stderr') };
   const code = await main(['doctor'], surface);
   const document = JSON.parse(said.stdout) as DoctorDocument;
   expect(Check(SCHEMAS['doctor.v1.json']!, document)).toBe(true);
@@ -57,7 +58,7 @@ test('reports damaged, newer, halted or waiting state with the next step', async
   const database = new DatabaseSync(path);
   database.exec('PRAGMA user_version = 99');
   database.close();
-  const opened = await openFleet(top);
+  const opened = await openRuns(top);
   if (!opened.ok) throw new Error(opened.problem.what);
   await opened.value.halt({ scope: 'global', level: 'FROZEN', reason: 'lunch', key: null });
 

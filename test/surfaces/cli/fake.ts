@@ -1,5 +1,5 @@
 /** A surface and runs in memory, so that everything a person sees can be looked at without a repository. */
-import type { Fleet, LiveRun, Outcome, Prepared, RunReading, RunRequest, RunRow, RunView } from '../../../src/entry/index.ts';
+import type { Runs, LiveRun, Outcome, Prepared, RunReading, RunRequest, RunRow, RunView } from '../../../src/entry/index.ts';
 import { work } from '../../../src/core/contracts/index.ts';
 import { main } from '../../../src/surfaces/cli/index.ts';
 import type { Surface, Terminal } from '../../../src/surfaces/shared/index.ts';
@@ -288,18 +288,18 @@ export class FakeRun implements LiveRun {
 }
 
 export interface World {
-  readonly fleet: Partial<Fleet>;
+  readonly fleet: Partial<Runs>;
   readonly requests: RunRequest[];
   readonly started: Prepared[];
 }
 
 export function fleetOf(
-  over: Partial<Fleet> & { live?: FakeRun; plan?: Outcome<Prepared>; reading?: RunReading; rows?: RunRow[] } = {},
+  over: Partial<Runs> & { live?: FakeRun; plan?: Outcome<Prepared>; reading?: RunReading; rows?: RunRow[] } = {},
 ): World {
   const requests: RunRequest[] = [];
   const started: Prepared[] = [];
   const { live, plan, reading, rows, ...rest } = over;
-  const fleet: Partial<Fleet> = {
+  const fleet: Partial<Runs> = {
     repository: '/nowhere',
     prepare: async (request) => {
       requests.push(request);
@@ -372,7 +372,7 @@ export function skein(args: readonly string[], setting: Setting = {}): Call {
     cwd,
     platform: 'linux',
     versions: { skein: '0.1.0', node: '24.0.0', platform: 'linux-x64' },
-    openRuns: async () => ({ ok: true, value: { home: '/nowhere/.skein', ...world.fleet } as Fleet }),
+    openRuns: async () => ({ ok: true, value: { home: '/nowhere/.skein', ...world.fleet } as Runs }),
     packs: async () => [],
     now: () => now,
     ask: async (question) => ((err += question), answer),

@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { agent, defineContract, NonRetryableError, openFlow, openHost, openMemory, Type } from '../../../src/entry/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, openHost, openMemory, Type } from '../../../src/entry/index.ts';
 import { askHost } from '../../../src/platform/host-commands.ts';
 import { listHosts } from '../../../src/platform/stored-hosts.ts';
 import { main } from '../../../src/surfaces/cli/main.ts';
@@ -63,7 +63,7 @@ async function flowOf(name) {
       signal.throwIfAborted();
     },
   );
-  const flow = await keep(openFlow({ name, home, inputs: [Job], agents: [work] }));
+  const flow = await keep(fleet({ name, inputs: [Job], agents: [work] }).open({ home }));
   const hang = async () => {
     await flow.send(Job, { does: 'hang' });
     await vi.waitFor(() => expect(seen.started).toBe(1), WAIT);

@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, 
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { Check } from 'typebox/value';
-import { openFleet } from '../../../src/entry/index.ts';
+import { openRuns } from '../../../src/entry/index.ts';
 import { main, processSurface } from '../../../src/surfaces/cli/index.ts';
 import { SCHEMAS, type Surface } from '../../../src/surfaces/shared/index.ts';
 import { runInProcess } from '../../features/run/process.ts';
@@ -14,7 +14,7 @@ import { temporaryDirectory } from '../../support/temporary.ts';
 async function skein(cwd: string, ...args: string[]): Promise<{ code: number; out: string; document: Record<string, unknown> }> {
   let out = '';
   const surface: Surface = {
-    ...processSurface(openFleet),
+    ...processSurface(openRuns),
     cwd,
     env: {},
     stdout: { write: (text) => void (out += text), isTTY: false, columns: 80, rows: 24, colors: 1 },

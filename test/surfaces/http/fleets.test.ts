@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { partitionDirectory } from '../../../src/features/fleet/names.ts';
 import { pruneHosts } from '../../../src/operations/ledger/index.ts';
-import { agent, defineContract, openFlow, openShard, Type } from '../../../src/entry/index.ts';
+import { agent, defineContract, fleet, openShard, Type } from '../../../src/entry/index.ts';
 import { type Api, startApi } from './fixture.ts';
 import { allPages, desk, outlineOf, reachesState, timelinePath } from './fleets-desk.ts';
 
@@ -211,14 +211,13 @@ describe('a stopped fleet', () => {
   });
 });
 
-it('shows plain flows and shards', async () => {
+it('shows a fleet that a program opened, and shards', async () => {
   const Tick = defineContract('tick', Type.Object({}));
-  const flow = await openFlow({
-    home: api.home,
+  const flow = await fleet({
     name: 'clock',
     inputs: [Tick],
     agents: [agent('nap', { inputs: [Tick] }, (_, ctx) => ctx.sleep(1))],
-  });
+  }).open({ home: api.home });
   const shard = await openShard({ home: api.home, name: 'worker', work: { add: () => 1 } });
   onTestFinished(async () => void (await Promise.all([flow.close(), shard.close()])));
   const { id } = await flow.send(Tick, {});
@@ -241,7 +240,7 @@ it('shows the final state of an input whose call was withdrawn or whose message 
     agent('silent', { offers: [Ask] }, (_, ctx) => ctx.waitForSignal('never')),
     agent('payer', { inputs: [Pay] }, () => {}),
   ];
-  const flow = await openFlow({ home: api.home, name: 'race', inputs: [Start], agents });
+  const flow = await fleet({ name: 'race', inputs: [Start], agents }).open({ home: api.home });
   onTestFinished(() => flow.close());
   const sent = [await flow.send(Start, { pays: false }), await flow.send(Start, { pays: true })];
   await flow.settled();

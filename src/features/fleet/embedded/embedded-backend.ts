@@ -179,12 +179,10 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       for (const timetable of definition.timetables) void runTimetable(flow, timetable, stopping.signal);
       void host.schedules.run(await host.client, directory, stopping.signal);
       await (await backlog).start();
-      // oxlint-disable-next-line typescript/unbound-method -- a fleet omits the deprecated names
-      const { tell: _tell, said: _said, ...methods } = flow;
       return {
         answerToken,
         methods: {
-          ...methods,
+          ...flow,
           ...(await backlog).methods,
           ...applicationMethods(users, (await backlog).methods),
           ...tokenMethods(answerToken),

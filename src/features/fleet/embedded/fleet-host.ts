@@ -5,8 +5,8 @@
 import { pickTraceContext } from '../../../core/ports/trace-context.ts';
 import type { FlowClient } from '../engine/client/client.ts';
 import { guarded } from '../engine/definition/description.ts';
-import type { Drained, DrainOptions, Flow } from '../engine/index.ts';
-import { type HostInternals, openFlowWith } from '../engine/open.ts';
+import type { Drained, DrainOptions, Flow, FlowOptions } from '../engine/index.ts';
+import { type HostInternals, openEngine } from '../engine/open.ts';
 import { CursorActor, FlagActor, PositionActor } from '../core/index.ts';
 import { LocalOutputLog } from './output-log.ts';
 import { ScheduleIndex } from '../schedules/schedule-index.ts';
@@ -37,16 +37,15 @@ export class FleetHost {
   }
 
   async open(
-    options: Parameters<typeof openFlowWith>[0],
+    options: FlowOptions,
     internals: ComposedFleet['internals'] & HostInternals,
     onEvent: ((event: FleetEvent) => void) | undefined,
   ): Promise<Flow> {
     const report = guarded(`onEvent of fleet ${this.#fleet}`, onEvent);
     this.log.holdFor(internals.sinks, options.keepOutputs);
-    const flow = await openFlowWith(
+    const flow = await openEngine(
       {
         ...options,
-        scopes: [`agent/${this.#fleet}`],
         onOutput: (output) => {
           const { number, message } = output;
           this.log.wake();

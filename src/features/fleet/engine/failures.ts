@@ -27,16 +27,6 @@ const FINAL_CODES: ReadonlySet<unknown> = new Set(['non-retryable', 'blob-missin
 
 export { NonRetryableError };
 
-/** @deprecated Use `NonRetryableError`. */
-export class GiveUp extends NonRetryableError {
-  override readonly name: string = 'GiveUp';
-
-  /** `GiveUp` and `NonRetryableError` were once the same class, so every `NonRetryableError` is an `instanceof GiveUp`. */
-  static override [Symbol.hasInstance](value: unknown): boolean {
-    return this === GiveUp ? value instanceof NonRetryableError : super[Symbol.hasInstance](value);
-  }
-}
-
 /** A call could never start, because its ordering key is held by a message that waits for the caller. */
 export class DeadlockError extends SkeinError {
   override readonly name: string = 'DeadlockError';

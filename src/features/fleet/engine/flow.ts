@@ -1,6 +1,6 @@
 /**
- * The public types of `openFlow`: its options, and the `Flow` handle through which a program sends messages and reads results. A
- * flow is a set of agents with durable queues. An input is a message that the program sends, and an output is a message that an
+ * The options of a flow, and the `Flow` handle through which a program sends messages and reads results. A flow is the part of a
+ * fleet that runs its agents on durable queues. An input is a message that the program sends, and an output is a message that an
  * agent emits to the program. An agent *offers* a contract if it can be called with it and returns a result.
  */
 import type { host as own } from '../../../core/contracts/index.ts';
@@ -8,7 +8,7 @@ import type { HostOptions, OpenHost } from '../../../platform/open-host.ts';
 import type { Contract, DataOf } from '../../../core/protocol/index.ts';
 import type { Agent } from './definition/agent.ts';
 import type { ApprovalRequest } from './approvals/approval-setup.ts';
-import type { Budget, FlowMessage, FlowStatus, NumberedOutput } from './core/index.ts';
+import type { Budget, FlowMessage, FlowStatus } from './core/index.ts';
 import type { MessageId } from './client/message-id.ts';
 import type { MessageMethods } from './client/message-methods.ts';
 import type { SendOptions } from './client/send-options.ts';
@@ -16,7 +16,7 @@ import type { Accepted } from './definition/type-checks.ts';
 
 export type { MessageId };
 
-/** An output of a flow, with the data of one of the contracts `O`. */
+/** An output of a fleet, with the data of one of the contracts `O`. */
 export interface FlowOutput<O extends Contract = Contract> {
   /** Its position in the output log, from 1 and without gaps. */
   readonly number: number;
@@ -64,16 +64,8 @@ export interface Drained {
   readonly unfinished: number;
 }
 
-/** The part of a flow's options that does not depend on where it runs. */
-export interface FlowDefinition<O extends readonly Contract[] = readonly Contract[]> {
-  /** The flow's name. A flow called `desk` is `flow/desk` in `skein dlq` and `skein verify`. */
-  readonly name: string;
-  /** 1 to 64 agents. */
-  readonly agents: readonly Agent[];
-  /** The contracts that `send` accepts besides those that agents offer. Required unless an agent has `offers`. */
-  readonly inputs?: readonly Contract[];
-  /** The contracts that are delivered to `onOutput` and `outputs()`. Default: none. */
-  readonly outputs?: O;
+/** The options that `fleet` passes on to its flow. */
+export interface SharedFlowOptions extends Pick<HostOptions, 'rules' | 'onAlert'> {
   /** The end-to-end p95 latency target in milliseconds, from an input until it causes a message of the contract `until`. */
   readonly slo?: { readonly p95: number; readonly until: Contract };
   /** Pauses all agents once they have together reported this much with `spend`. Default: no limit. */
@@ -88,48 +80,38 @@ export interface FlowDefinition<O extends readonly Contract[] = readonly Contrac
    */
   readonly strictReplay?: boolean;
   /**
-   * Parses a message with the current contract before each run of its handler, so that defaults apply and rejected data makes a
-   * dead letter. Default: true.
-   */
-  readonly parseStoredInputs?: boolean;
-  /** Drops an emitted message if its receiver has had the same value of the contract's `idempotency` field. Default: true. */
-  readonly deduplicateEmitted?: boolean;
-  /**
    * Called for each output once it is durable, in order. A call that threw, or was missed because of a restart, is not repeated:
    * use `outputs()` to read what you missed. Errors of the callback become process warnings.
    */
-  readonly onOutput?: (output: FlowOutput<NoInfer<O[number]>>) => void;
-  /** @deprecated Use `inputs`. */
-  readonly takes?: readonly Contract[];
-  /** @deprecated Use `outputs`. */
-  readonly says?: readonly Contract[];
-  /** @deprecated Use `onOutput`. */
-  readonly onSaid?: (said: NumberedOutput) => void;
-}
-
-/** The options of `openFlow`. `home` is the state directory; it and the other inherited options are those of `openHost`. */
-export interface FlowOptions<O extends readonly Contract[] = readonly Contract[]>
-  extends
-    FlowDefinition<O>,
-    Pick<HostOptions, 'home' | 'rules' | 'policy' | 'onAlert' | 'halts' | 'scopes' | 'idempotencyKeysMax' | 'retention'> {
+  readonly onOutput?: (output: FlowOutput) => void;
   /** Called once for each message that a policy holds for approval. */
   readonly onApproval?: (request: ApprovalRequest) => void;
-  /**
-   * Called if the flow stops for good, after which pending and later calls reject. Without this callback, such a failure becomes
-   * a process warning.
-   *
-   * The callback also changes what a full disk does. With it, the flow stops. Without it, calls reject until there is space
-   * again.
-   */
-  readonly onFailed?: (error: Error) => void;
+}
+
+/** The part of a flow's options that does not depend on where it runs. `fleet` has validated them. */
+export interface FlowDefinition extends SharedFlowOptions, Pick<HostOptions, 'retention'> {
+  /** The name of the flow's host. */
+  readonly name: string;
+  readonly agents: readonly Agent[];
+  /** The contracts that `send` accepts besides those that agents offer. */
+  readonly inputs: readonly Contract[];
+  /** The contracts that are delivered to `onOutput` and `outputs()`. */
+  readonly outputs: readonly Contract[];
+}
+
+export interface FlowOptions extends FlowDefinition, Pick<HostOptions, 'halts'> {
+  /** The state directory. */
+  readonly home: string;
+  /** Called if the flow stops for good, after which pending and later calls reject. */
+  readonly onFailed: (error: Error) => void;
 }
 
 /**
- * A running flow. `O` are its output contracts, and `Types` are the type names of the contracts that it accepts. Once it is
- * closed, pending and later calls reject with a `ClosedError`.
+ * The methods of a running fleet that concern messages. `O` are its output contracts, and `Types` are the type names of the
+ * contracts that it accepts. Once it is closed, pending and later calls reject with a `ClosedError`.
  */
 export interface Flow<O extends Contract = Contract, Types extends string = string> extends MessageMethods {
-  /** The host that the flow runs on. */
+  /** The host that its agents run on. */
   readonly host: OpenHost;
   /**
    * Sends a copy of the data, and resolves once the message is durable. Waits while a queue is three quarters full.
@@ -145,8 +127,6 @@ export interface Flow<O extends Contract = Contract, Types extends string = stri
     data: NoInfer<T | I>,
     key?: string | SendOptions,
   ): Promise<Receipt<R>>;
-  /** @deprecated Use `send`. */
-  tell<T>(contract: Contract<T>, data: NoInfer<T>, key?: string): Promise<void>;
   /**
    * Waits until the agents that received an input have finished it, and returns what the handler returned. Also works after a restart.
    *
@@ -187,8 +167,6 @@ export interface Flow<O extends Contract = Contract, Types extends string = stri
   status(): Promise<FlowStatus>;
   /** Up to `limit` (1 to 1,000; default: 100) stored outputs with a number greater than `after` (default: 0). */
   outputs(after?: number, limit?: number): Promise<readonly FlowOutput<O>[]>;
-  /** @deprecated Use `outputs`. */
-  said(after?: number): Promise<readonly NumberedOutput[]>;
   /** The messages that wait for approval. */
   approvals(): Promise<readonly ApprovalRequest[]>;
   /**
@@ -198,14 +176,13 @@ export interface Flow<O extends Contract = Contract, Types extends string = stri
   deadLetters(after?: string): Promise<readonly own.DeadLetter[]>;
   /**
    * Retries the dead letter with this key, only for the agent that failed on it. The handler continues at the failed step, with
-   * the same idempotency keys. In two cases it starts from the top instead:
-   * - An earlier release of Skein stored the dead letter.
-   * - The message failed because the handler did not match its stored steps, and the handler still does not match them.
+   * the same idempotency keys. It starts from the top instead if the dead letter has no stored steps, or if the message
+   * failed because the handler did not match them and the handler still does not.
    */
   retry(letter: string, options?: RetryOptions): Promise<void>;
-  /** Rejects new inputs, starts no more handlers, lets the running ones finish, and closes the flow. */
+  /** Rejects new inputs, starts no more handlers, lets the running ones finish, and closes the fleet. */
   drain(options?: DrainOptions): Promise<Drained>;
-  /** Aborts the running handlers and stops the flow. Unfinished messages resume when it is opened again. */
+  /** Aborts the running handlers and stops the fleet. Unfinished messages resume when it is opened again. */
   close(): Promise<void>;
 }
 

@@ -1,4 +1,4 @@
-/** Flows: durable pipelines of agents behind contracts. */
+/** The fleet's engine, which runs agents on durable queues. */
 export {
   type Agent,
   agent,
@@ -7,11 +7,10 @@ export {
   type Flow,
   type FlowOptions,
   type FlowOutput,
-  GiveUp,
   NonRetryableError,
   type HostInternals,
 } from './open.ts';
-export { type Handler, anAgent } from './definition/agent.ts';
+export { aBudget, type Handler, anAgent } from './definition/agent.ts';
 export type { FlowServices, RunIo } from './execution/run-services.ts';
 export { anAction, Ask, Broadcast, Delegate, someLabels } from './definition/member-rules.ts';
 export type {
@@ -47,14 +46,7 @@ export type {
 } from './core/index.ts';
 export { isSharedResult, parseStepKey, SharedValuesByItem, type StepEntry } from './storage/payloads.ts';
 export { CALLBACK_PREFIX, CHAT_USER_PERSON, isSystemAgent, matchesSignal, TOOL_TYPE, USER_TOKEN_PERSON } from './core/index.ts';
-export {
-  describeFlow,
-  type FlowDescription,
-  type FlowEngine,
-  type FlowInternals,
-  DEFINITION_RULES,
-  guarded,
-} from './definition/description.ts';
+export { describeFlow, type FlowDescription, type FlowEngine, type FlowInternals, guarded } from './definition/description.ts';
 export {
   aFlag,
   aFlagName,
@@ -70,6 +62,7 @@ export type {
   Drained,
   DrainOptions,
   FlowDefinition,
+  SharedFlowOptions,
   MessageId,
   Receipt,
   ResultOptions,
@@ -77,7 +70,7 @@ export type {
   UserMethodName,
   UserView,
 } from './flow.ts';
-export { localMessageAccess, DRAIN_MS, openFlowWith } from './open.ts';
+export { localMessageAccess, DRAIN_MS, openEngine } from './open.ts';
 export type { FlowPort } from './port.ts';
 export { fuzzAgent, type Fuzzed } from './testing/fuzz.ts';
 export {

@@ -5,22 +5,20 @@
  */
 import { basename, join } from 'node:path';
 import { flow as contracts } from '../../../core/contracts/index.ts';
-import { checkOptions, ClosedError, is, errorMessage, type OptionRules, SkeinError } from '../../../core/kernel/index.ts';
+import { checkOptions, ClosedError, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import { StorageError, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
 import { hostAddress } from '../../../platform/host-address.ts';
 import { type HostOptions, openHost, type OpenHost } from '../../../platform/open-host.ts';
 import { StoreError } from '../../../core/ports/store.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { callAt } from '../../../runtime/embedded/clock.ts';
-import type { Blobs } from '../../../runtime/embedded/index.ts';
 import { fileBlobs } from '../../../runtime/embedded/blobs.ts';
 import { Metrics } from '../../../runtime/embedded/metrics.ts';
-import { retentionRule } from '../../../runtime/embedded/store/pruning/retention.ts';
 import { type ApprovalOptions, setUpApprovals } from './approvals/approval-setup.ts';
 import type { FlowClient } from './client/client.ts';
 import { FLOW_ACTOR, WHOLE } from './core/index.ts';
-import { DEFINITION_RULES, describeFlow, type FlowEngine, type FlowInternals, guarded } from './definition/description.ts';
-import type { Drained, DrainOptions, Flow, FlowDefinition, FlowOptions, ResultOptions, RetryOptions } from './flow.ts';
+import { describeFlow, type FlowEngine, type FlowInternals, guarded } from './definition/description.ts';
+import type { Drained, DrainOptions, Flow, FlowOptions, ResultOptions, RetryOptions } from './flow.ts';
 import { FLOW_REALM } from './inspection/inspect.ts';
 import type { MessageAccess } from './client/message-access.ts';
 import { messageMethods } from './client/message-methods.ts';
@@ -34,12 +32,8 @@ export {
   agent,
   type AgentOptions,
   type AgentRelease,
-  type AgentTerms,
   type CanaryOptions,
-  GiveUp,
-  type NextHandler,
   NonRetryableError,
-  type Turn,
 } from './definition/agent.ts';
 export type { Flow, FlowOptions, FlowOutput } from './flow.ts';
 
@@ -54,32 +48,10 @@ export interface HostInternals extends Partial<Pick<HostOptions, 'rooms' | 'comm
   readonly onOpened?: (client: FlowClient) => void;
 }
 
-const HOST_RULES: OptionRules<Omit<FlowOptions, keyof FlowDefinition>> = {
-  home: is.path,
-  rules: is.listOf(is.object),
-  policy: is.nullable(is.function),
-  onAlert: is.function,
-  halts: is.object,
-  scopes: is.listOf(is.text),
-  idempotencyKeysMax: is.integer(1),
-  retention: retentionRule,
-  onApproval: is.function,
-  onFailed: is.function,
-};
-
-/** Opens a flow for `openFlow`, or with the `internals` that `fleet()` adds. */
-export async function openFlowWith<O extends readonly Contract[]>(
-  given: FlowOptions<O>,
-  internals: FlowInternals & HostInternals,
-): Promise<Flow<O[number]>> {
-  // `UNDECLARED` lists options that earlier releases passed on to `openHost` without declaring them. They are still accepted, and
-  // `openHost` validates them.
-  checkOptions('openFlow', given, { ...DEFINITION_RULES, ...HOST_RULES, ...UNDECLARED });
-
-  const options = given as unknown as FlowOptions;
-  const { name, slo, rules = [], onApproval } = options;
+/** Opens the flow of an embedded fleet, or of one partition of a cluster. */
+export async function openEngine(options: FlowOptions, internals: FlowInternals & HostInternals): Promise<Flow> {
+  const { name, home, halts, retention, slo, rules = [], onApproval } = options;
   const { fleet, restriction, backend, telemetry: metrics = new Metrics() } = internals;
-  const { directory } = given as Pick<HostOptions, 'directory'>;
   const address = hostAddress(FLOW_REALM, name);
   const description = describeFlow({ ...options, ...internals, wallClock: () => Date.now() }, address);
   const { agents, takes: inputs, says: outputs } = description.plan;
@@ -90,10 +62,8 @@ export async function openFlowWith<O extends readonly Contract[]>(
     agents,
     inputs,
     outputs,
-    fleet: fleet !== undefined,
     restriction,
     onApproval,
-    directory,
     clusterBlobs: backend?.blobs,
   });
 
@@ -108,11 +78,10 @@ export async function openFlowWith<O extends readonly Contract[]>(
   // Handlers may start before `openHost` has returned, so `withHost` makes their calls wait for the host.
   const opening = Promise.withResolvers<OpenHost>();
   let host: OpenHost | null = null;
-  let blobs: Blobs | null = null;
-  let stateDirectory = '';
   const withHost = <T>(use: (open: OpenHost) => Promise<T>): Promise<T> =>
     host === null ? opening.promise.then(use) : use(host);
 
+  const blobs = backend?.blobs ?? fileBlobs(join(home, 'hosts', basename(address), 'blobs'));
   const engine = description.connect(
     {
       say: (contract, data, sendOptions) => withHost((open) => open.say(contract, data, sendOptions)),
@@ -124,23 +93,21 @@ export async function openFlowWith<O extends readonly Contract[]>(
       after: (ms, callback) => callAt(() => performance.now(), performance.now() + ms, callback),
       onStorageFailure: (error) => void withHost(async (open) => open.reportStorageFailure?.(error)).catch(() => {}),
       newId,
-      traceSource: { name: fleet ?? name, partition: internals.partition?.number },
-      blobs: { put: (content, user) => blobs!.put(content, user), get: (ref) => blobs!.get(ref) },
+      traceSource: { name: fleet, partition: internals.partition?.number },
+      blobs: { put: (content, user) => blobs.put(content, user), get: (ref) => blobs.get(ref) },
     },
     approvals.holds,
   );
 
-  const onFailed = guarded(`onFailed of flow ${name}`, options.onFailed);
+  const onFailed = guarded(`onFailed of flow ${name}`, options.onFailed)!;
   const onAlert = guarded(`onAlert of flow ${name}`, options.onAlert);
-  const hostOptionNames = [...Object.keys(UNDECLARED), 'home', 'policy', 'halts', 'scopes', 'idempotencyKeysMax', 'retention'];
-  const hostOptions = Object.fromEntries(
-    Object.entries(options).filter(([key, value]) => hostOptionNames.includes(key) && value !== undefined),
-  );
 
   opening.promise.catch(() => {});
   try {
     host = await openHost({
-      ...hostOptions,
+      home,
+      ...(halts === undefined ? {} : { halts }),
+      ...(retention === undefined ? {} : { retention }),
       ...(onAlert === undefined ? {} : { onAlert }),
       ...(backend === undefined ? {} : { backend, peers: 'none' }),
       realm: FLOW_REALM,
@@ -149,17 +116,12 @@ export async function openFlowWith<O extends readonly Contract[]>(
       activities: { table: engine.activities, atOnce: description.atOnce },
       rules: [{ kind: 'effect', name: 'flow.*' }, ...rules],
       telemetry: metrics,
+      scopes: [`agent/${fleet}`],
       activityScopes: agents.flatMap(({ name: agentName, scopes }) => [`agent/${agentName}`, ...scopes]),
       // Whether a full disk only makes calls reject, instead of stopping the host.
-      waitsForSpace: options.onFailed === undefined || (fleet !== undefined && backend === undefined),
+      waitsForSpace: backend === undefined,
       onStoreFailed: (error, input) => error.isRefusal && engine.onRefused(error, input),
-      wrapGate(gate, home) {
-        // The blob store is created here, because this is the first callback that knows the state directory. Without the option
-        // `home`, that directory is a temporary one.
-        blobs = backend?.blobs ?? fileBlobs(join(directory ?? join(home, 'hosts', basename(address)), 'blobs'));
-        stateDirectory = home;
-        return approvals.wrapGate(gate, home);
-      },
+      wrapGate: approvals.wrapGate,
       screen: approvals.screen,
       commands: (say) => ({ ...canaryCommands(say), ...approvals.commands(say), ...internals.commands?.(say) }),
       onCommitted(writes, loaded) {
@@ -170,8 +132,7 @@ export async function openFlowWith<O extends readonly Contract[]>(
       onFailed(cause) {
         const error = flowStoppedError(name, cause);
         engine.end(error);
-        if (onFailed === undefined) process.emitWarning(error.message, 'SkeinWarning');
-        else onFailed(error);
+        onFailed(error);
       },
     });
   } catch (error) {
@@ -181,14 +142,8 @@ export async function openFlowWith<O extends readonly Contract[]>(
 
   opening.resolve(host);
   internals.onOpened?.(engine.client);
-  return createFlowHandle(name, host, engine, approvals.pending, stateDirectory);
+  return createFlowHandle(name, host, engine, approvals.pending, home);
 }
-
-const UNDECLARED: OptionRules = Object.fromEntries(
-  ['label', 'directory', 'nats', 'peers', 'bus', 'contracts', 'permit', 'record', 'unjournaled', 'passphrase', 'seal'].map(
-    (key) => [key, is.anything],
-  ),
-);
 
 function createFlowHandle(name: string, host: OpenHost, engine: FlowEngine, approvals: Flow['approvals'], home: string): Flow {
   const { client } = engine;
@@ -209,7 +164,6 @@ function createFlowHandle(name: string, host: OpenHost, engine: FlowEngine, appr
     host,
     ...messageMethods(localMessageAccess(client, approvals), (file) => openSigner(file, home)),
     send: (contract: Contract, data: unknown, keyOrOptions?: string | SendOptions) => client.send(contract, data, keyOrOptions),
-    tell: async (contract: Contract, data: unknown, key?: string) => void (await client.send(contract, data, key)),
     result: (id: string, options?: ResultOptions) => resultWithin(client, id, options),
     call: (contract: Contract, data: unknown, keyOrOptions?: string | SendOptions) => client.call(contract, data, keyOrOptions),
     signal: (id: string, signal: string, data?: unknown, key?: string, by?: OnBehalf) => client.signal(id, signal, data, key, by),
@@ -218,7 +172,6 @@ function createFlowHandle(name: string, host: OpenHost, engine: FlowEngine, appr
     settled: () => client.settled(),
     status: () => client.status(),
     outputs: (after?: number, limit?: number) => client.outputs(after, limit),
-    said: (after?: number) => client.outputs(after),
     approvals: () => client.guard(approvals),
     deadLetters: (after?: string) => client.deadLetters(after),
     retry: (letter: string, options?: RetryOptions) => client.retry(letter, options),

@@ -92,7 +92,7 @@ export class World {
     const { agents, takes: inputs, says: outputs } = description.plan;
     const { restriction } = internals as HostInternals;
     const { name, onApproval, rules = [] } = options;
-    const approvals = setUpApprovals({ name, address, agents, inputs, outputs, fleet: true, restriction, onApproval });
+    const approvals = setUpApprovals({ name, address, agents, inputs, outputs, restriction, onApproval });
     this.#definition = definition;
     this.#faults = random.stream('faults');
     this.#duplicateChance = duplicates ? DUPLICATE_CHANCE : 0;

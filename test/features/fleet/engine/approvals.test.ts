@@ -5,7 +5,6 @@ import { z } from 'zod';
 import { flow } from '../../../../src/core/contracts/index.ts';
 import { signDecision } from '../../../../src/features/fleet/engine/approvals/approval-signature.ts';
 import { decideApproval, readApprovals } from '../../../../src/features/fleet/engine/approvals/approval-store.ts';
-import { openFlow } from '../../../../src/features/fleet/definition.ts';
 import { agent } from '../../../../src/features/fleet/engine/index.ts';
 import { openMemory } from '../../../../src/features/memory/open.ts';
 import { changeStored } from '../../../../src/platform/host-commands.ts';
@@ -195,8 +194,8 @@ describe('a message that needs approval', { timeout: 60_000 }, () => {
     expect(await app.approvals()).toEqual([]);
   });
 
-  it('is held by the activated policy under both fleet() and openFlow, but only fleet() applies forbid rules to low-risk contracts', async () => {
-    const { root, home, paid, asked, pay, start, request } = shop();
+  it('is held or denied by the activated policy, also for a low-risk contract', async () => {
+    const { root, home, paid, asked, start, request } = shop();
     const reviewers = ['alice', 'bob'].map((name) => reviewer(root, name));
     const test = (amount: number, verdict: string) => ({
       type: Refund.type,
@@ -212,13 +211,11 @@ describe('a message that needs approval', { timeout: 60_000 }, () => {
     });
     expect(await activate(root, reviewers)).toMatchObject({ value: { active: true } });
     const app = await start({ policy: undefined });
-    const old = await openFlow({ name: 'old', home, inputs: [Refund], agents: [pay], onApproval: (one) => asked.push(one) });
-    onTestFinished(() => old.close());
-    for (const each of [app, old]) for (const amount of [60.5, 200]) await each.send(Refund, { order: String(amount), amount });
-    await request(2);
+    for (const amount of [60.5, 200]) await app.send(Refund, { order: String(amount), amount });
+    await request(1);
     for (const { id } of asked) await decideApproval(home, id, 'approve');
-    await Promise.all([app.settled(), old.settled()]);
-    expect(paid.map(([amount]) => amount).toSorted((a, b) => a - b)).toEqual([60.5, 60.5, 200]);
+    await app.settled();
+    expect(paid.map(([amount]) => amount)).toEqual([60.5]);
     expect(await app.deadLetters()).toHaveLength(1);
   });
 });

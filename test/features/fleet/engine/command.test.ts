@@ -1,6 +1,6 @@
 /** `skein flow` beside a program that has a flow open, and after it. */
 import { expect, it } from 'vitest';
-import { type Flow, openFleet, openFlow } from '../../../../src/entry/index.ts';
+import { fleet, type Flow, openRuns } from '../../../../src/entry/index.ts';
 import { flow as contracts } from '../../../../src/core/contracts/index.ts';
 import { main, processSurface } from '../../../../src/surfaces/cli/index.ts';
 import type { Surface } from '../../../../src/surfaces/shared/index.ts';
@@ -9,7 +9,7 @@ import { Asked, count, Counted } from './counting.ts';
 
 const home = temporaryDirectory('verb');
 
-const own = processSurface(openFleet);
+const own = processSurface(openRuns);
 
 /** Piped, with a person at stderr: the document and the page at once. */
 async function skein(...args: string[]): Promise<{ code: number; document: Record<string, unknown>; page: string }> {
@@ -28,12 +28,12 @@ async function skein(...args: string[]): Promise<{ code: number; document: Recor
   return { code, document: JSON.parse(said.stdout) as Record<string, unknown>, page: said.stderr };
 }
 
-const opened = (): Promise<Flow> => openFlow({ home, name: 'shop', takes: [Asked], says: [Counted], agents: [count] });
+const opened = (): Promise<Flow> => fleet({ name: 'shop', inputs: [Asked], outputs: [Counted], agents: [count] }).open({ home });
 
 it('the CLI shows a flow and controls its canary, whether it is running or stopped', async () => {
   expect((await skein()).page).toMatch(/^there are no flows in /);
   const flow = await opened();
-  await Promise.all(Array.from({ length: 24 }, (_, n) => flow.tell(Asked, { item: `i${n % 12}`, n })));
+  await Promise.all(Array.from({ length: 24 }, (_, n) => flow.send(Asked, { item: `i${n % 12}`, n })));
   await flow.settled();
 
   const live = await skein();

@@ -9,18 +9,18 @@ export const Counted: Contract<Data> = defineContract('shop.event.counted.v1', D
 
 export const count = agent(
   'count',
-  { takes: [Asked], says: [Counted], memory: 0, slo: { p95: 60_000 } },
-  ({ item }, { say, memory, remember }) => {
-    say(Counted, { item, n: memory + 1 });
-    remember(memory + 1);
+  { inputs: [Asked], outputs: [Counted], state: 0, slo: { p95: 60_000 } },
+  ({ item }, { emit, state, setState }) => {
+    emit(Counted, { item, n: state + 1 });
+    setState(state + 1);
   },
   {
-    next: {
-      edition: 'by ten',
+    canary: {
+      version: 'by ten',
       share: 50,
-      handler({ item }, { say, memory, remember }) {
-        say(Counted, { item, n: memory + 10 });
-        remember(memory + 10);
+      handler({ item }, { emit, state, setState }) {
+        emit(Counted, { item, n: state + 10 });
+        setState(state + 10);
       },
     },
   },

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { backUp } from '../../../../src/operations/backup/backup.ts';
 import { restore } from '../../../../src/operations/backup/restore.ts';
-import { agent, defineContract, type Flow, type FlowOptions, openFlow, Type } from '../../../../src/entry/index.ts';
+import { agent, defineContract, type Flow, fleet, Type } from '../../../../src/entry/index.ts';
 import { canonicalJson, InvalidDataError, PayloadTooLargeError } from '../../../../src/core/kernel/index.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 
@@ -31,7 +31,8 @@ afterEach(async () => {
   await flow.close();
 });
 
-const open = async (options: Omit<FlowOptions, 'name'>) => (flow = await openFlow({ name: 'data', home, ...options }));
+const open = async ({ home: directory = home, ...options }) =>
+  (flow = await fleet({ name: 'data', ...options }).open({ home: directory }));
 const blobFiles = () =>
   readdirSync(home, { recursive: true, encoding: 'utf8' })
     .filter((path) => /blobs\/..\/[0-9a-f]{62}$/.test(path))
@@ -58,9 +59,9 @@ describe('a flow', () => {
   it('keeps any JSON value as state, under any ordering key and idempotency key', async () => {
     const keys = [19.99, null, '', '\0', '\ud800', '\ud801', '__proto__', { a: [1] }, 'k'.repeat(5000)];
     const seen: string[] = [];
-    const keeper = agent('keeper', { inputs: [Keyed], memory: {} }, ({ body }, ctx) => {
-      if (body === 'read') seen.push(canonicalJson(ctx.memory));
-      else ctx.remember(body);
+    const keeper = agent('keeper', { inputs: [Keyed], state: {} }, ({ body }, ctx) => {
+      if (body === 'read') seen.push(canonicalJson(ctx.state));
+      else ctx.setState(body);
     });
     const states = keys.map((_, n) => ({ n, value: [0.5, LARGE, UNUSUAL[10]][n % 3] }));
     const keyOf = (key: unknown) => (typeof key === 'string' ? key : JSON.stringify(key));

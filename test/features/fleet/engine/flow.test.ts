@@ -1,4 +1,4 @@
-/** Flows of real agents on a real host: what their users are promised, one by one. */
+/** Fleets of real agents on a real host: what their users are promised, one by one. */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
@@ -7,11 +7,10 @@ import {
   agent,
   type Contract,
   defineContract,
+  fleet,
   type Flow,
-  type FlowOptions,
-  GiveUp,
-  openFleet,
-  openFlow,
+  NonRetryableError,
+  openRuns,
   replayFlow,
   Type,
 } from '../../../../src/entry/index.ts';
@@ -32,30 +31,30 @@ beforeEach(() => void (home = temporaryDirectory('flow')));
 afterEach(async () => {
   for (const flow of flows.splice(0)) await flow.close();
 });
-const open = async (options: Partial<FlowOptions> & Pick<FlowOptions, 'agents'>): Promise<Flow> => {
-  const flow = await openFlow({ home, name: 'shop', takes: [Asked], says: [Billed], ...options });
+const open = async ({ home: directory = home, ...options }): Promise<Flow> => {
+  const flow = await fleet({ name: 'shop', outputs: [Billed], ...options }).open({ home: directory });
   flows.push(flow);
   return flow;
 };
 const forwardingAgent = (name: string, from: Contract, to: typeof Priced, work: (n: number) => unknown = () => {}) =>
-  agent(name, { takes: [from], says: [to], tries: 2 }, async (data, { say }) => {
+  agent(name, { inputs: [from], outputs: [to], maxAttempts: 2 }, async (data, { emit }) => {
     const { item, n } = data as { item: string; n: number };
     await work(n);
-    say(to, { item, n });
+    emit(to, { item, n });
   });
-const billed = async (flow: Flow): Promise<unknown[]> => (await flow.said()).map(({ message }) => message.data);
+const billed = async (flow: Flow): Promise<unknown[]> => (await flow.outputs()).map(({ message }) => message.data);
 
 /** Works until it is told to stop. */
 const untilStopped = (signal: AbortSignal): Promise<unknown> => once(signal, 'abort');
 
-describe('a flow', () => {
+describe('a fleet', () => {
   it('passes each message through all agents exactly once, in key order and with its causation', async () => {
     const flow = await open({ agents: [forwardingAgent('price', Asked, Priced), forwardingAgent('bill', Priced, Billed)] });
     const all = Array.from({ length: 30 }, (_, n) => ({ item: `i${n % 3}`, n }));
-    await Promise.all(all.map((one) => flow.tell(Asked, one, `ask ${one.n}`)));
-    await flow.tell(Asked, all[0]!, 'ask 0');
+    await Promise.all(all.map((one) => flow.send(Asked, one, `ask ${one.n}`)));
+    await flow.send(Asked, all[0]!, 'ask 0');
     await flow.settled();
-    const said = await flow.said();
+    const said = await flow.outputs();
     expect(said).toHaveLength(30);
     for (const item of ['i0', 'i1', 'i2']) {
       const seen = (await billed(flow)).filter((one) => (one as { item: string }).item === item);
@@ -72,10 +71,10 @@ describe('a flow', () => {
     let fails = 2;
     const count = agent(
       'count',
-      { takes: [Asked], says: [Billed], memory: { sum: 0 } },
-      ({ item, n }, { say, memory, remember }) => {
-        say(Billed, { item, n: memory.sum + n });
-        remember({ sum: memory.sum + n });
+      { inputs: [Asked], outputs: [Billed], state: { sum: 0 } },
+      ({ item, n }, { emit, state, setState }) => {
+        emit(Billed, { item, n: state.sum + n });
+        setState({ sum: state.sum + n });
         if (item === 'b' && fails-- > 0) throw new Error('not now');
       },
     );
@@ -86,7 +85,7 @@ describe('a flow', () => {
       ['a', 2],
       ['b', 20],
     ] as const) {
-      await flow.tell(Asked, { item, n });
+      await flow.send(Asked, { item, n });
     }
     await flow.settled();
     const by = async (item: string): Promise<unknown[]> =>
@@ -104,7 +103,7 @@ describe('a flow', () => {
     const flow = await open({
       agents: [price, forwardingAgent('watch', Asked, Billed, (n) => seen.push(n)), forwardingAgent('bill', Priced, Billed)],
     });
-    for (const n of [1, 2, 3]) await flow.tell(Asked, { item: 'a', n });
+    for (const n of [1, 2, 3]) await flow.send(Asked, { item: 'a', n });
     await flow.settled();
     const [letter, ...more] = await flow.deadLetters();
     expect(more).toEqual([]);
@@ -121,14 +120,14 @@ describe('a flow', () => {
     expect(await billed(flow)).toHaveLength(6);
   });
 
-  it('dead-letters a message whose handler throws GiveUp or emits invalid data', async () => {
-    const refuse = agent('refuse', { takes: [Asked], says: [Billed] }, ({ n }, { say }) => {
-      if (n === 1) throw new GiveUp('never');
-      say(Billed, { item: 'a', n: 1.5 });
+  it('dead-letters a message whose handler throws NonRetryableError or emits invalid data', async () => {
+    const refuse = agent('refuse', { inputs: [Asked], outputs: [Billed] }, ({ n }, { emit }) => {
+      if (n === 1) throw new NonRetryableError('never');
+      emit(Billed, { item: 'a', n: 1.5 });
     });
     const flow = await open({ agents: [{ ...refuse, plan: { ...refuse.plan, retry: { ...refuse.plan.retry, triesMax: 1 } } }] });
-    await flow.tell(Asked, { item: 'a', n: 1 });
-    await flow.tell(Asked, { item: 'a', n: 2 });
+    await flow.send(Asked, { item: 'a', n: 1 });
+    await flow.send(Asked, { item: 'a', n: 2 });
     await flow.settled();
     expect((await flow.deadLetters()).map(({ detail }) => detail).toSorted()).toEqual([
       'never',
@@ -142,28 +141,28 @@ describe('a flow', () => {
     home = join(top, '.skein');
     const began: (() => void)[] = [];
     let ended = 0;
-    const wait = agent('wait', { takes: [Asked], says: [Billed] }, async (data, { say, signal }) => {
+    const wait = agent('wait', { inputs: [Asked], outputs: [Billed] }, async (data, { emit, signal }) => {
       const isFirst = began.shift();
       isFirst?.();
       if (isFirst !== undefined) {
         await new Promise((_, reject) => signal.addEventListener('abort', () => reject(new Error(`ended ${(ended += 1)}`))));
       }
-      say(Billed, data);
+      emit(Billed, data);
     });
     const flow = await open({ agents: [wait] });
     const working = new Promise<void>((resolve) => began.push(resolve));
-    await flow.tell(Asked, { item: 'a', n: 1 });
+    await flow.send(Asked, { item: 'a', n: 1 });
     await working;
-    const fleet = await openFleet(top);
-    if (!fleet.ok) throw new Error(fleet.problem.what);
-    const halted = await fleet.value.halt({ scope: 'agent/wait', level: 'HALTED', reason: 'test', key: null });
+    const runs = await openRuns(top);
+    if (!runs.ok) throw new Error(runs.problem.what);
+    const halted = await runs.value.halt({ scope: 'agent/wait', level: 'HALTED', reason: 'test', key: null });
     if (!halted.ok) throw new Error(halted.problem.what);
     expect(halted.value.answers).toMatchObject([{ who: 'host shop', left: [] }]);
-    await flow.tell(Asked, { item: 'b', n: 2 });
+    await flow.send(Asked, { item: 'b', n: 2 });
     expect(ended).toBe(1);
-    expect(await flow.said()).toEqual([]);
+    expect(await flow.outputs()).toEqual([]);
     expect((await flow.status()).open).toBe(2);
-    await fleet.value.resumeHalt(halted.value.id, 'test', null);
+    await runs.value.resumeHalt(halted.value.id, 'test', null);
     await flow.settled();
     expect(await billed(flow)).toEqual([
       { item: 'a', n: 1 },
@@ -179,24 +178,24 @@ describe('a flow', () => {
     home = join(top, '.skein');
     const agents = [forwardingAgent('ask', Asked, Risky), forwardingAgent('act', Risky, Billed)];
     const strict = await open({ agents });
-    await strict.tell(Asked, { item: 'a', n: 1 });
+    await strict.send(Asked, { item: 'a', n: 1 });
     await strict.settled();
     expect(await strict.deadLetters()).toMatchObject([
       { type: Risky.type, reason: 'denied', detail: expect.stringContaining('no-rule') },
     ]);
-    await expect(strict.tell(Risky, { item: 'a', n: 1 })).rejects.toThrow('needs an approval');
+    await expect(strict.send(Risky, { item: 'a', n: 1 })).rejects.toThrow('needs an approval');
     await flows.pop()!.close();
     const flow = await open({ agents, rules: [{ kind: 'message', name: Risky.type, principal: '*' }] });
     await flow.retry((await flow.deadLetters())[0]!.key);
     await flow.settled();
     expect(await billed(flow)).toEqual([{ item: 'a', n: 1 }]);
-    const fleet = await openFleet(top);
-    if (!fleet.ok) throw new Error(fleet.problem.what);
-    const halted = await fleet.value.halt({ scope: 'agent/act', level: 'HALTED', reason: 'test', key: null });
+    const runs = await openRuns(top);
+    if (!runs.ok) throw new Error(runs.problem.what);
+    const halted = await runs.value.halt({ scope: 'agent/act', level: 'HALTED', reason: 'test', key: null });
     if (!halted.ok) throw new Error(halted.problem.what);
-    await flow.tell(Asked, { item: 'a', n: 2 });
+    await flow.send(Asked, { item: 'a', n: 2 });
     await flow.settled();
-    await fleet.value.resumeHalt(halted.value.id, 'test', null);
+    await runs.value.resumeHalt(halted.value.id, 'test', null);
     const [letter] = await flow.deadLetters();
     expect(await billed(flow)).toMatchObject([{ n: 1 }]);
     expect(letter).toMatchObject({ type: Risky.type, reason: 'halted' });
@@ -209,9 +208,9 @@ describe('a flow', () => {
   it('alerts when an agent misses its latency target for three intervals', async () => {
     vi.useFakeTimers({ toFake: ['setInterval'] });
     const alerts: string[] = [];
-    const slow = agent('slow', { takes: [Asked], says: [Billed], slo: { p95: 1 } }, async (data, { say }) => {
+    const slow = agent('slow', { inputs: [Asked], outputs: [Billed], slo: { p95: 1 } }, async (data, { emit }) => {
       await new Promise((resolve) => setTimeout(resolve, 5));
-      say(Billed, data);
+      emit(Billed, data);
     });
     const slo = { p95: 60_000, until: Billed };
     const flow = await open({
@@ -221,7 +220,7 @@ describe('a flow', () => {
     });
     for (let n = 0; n < 3; n++) {
       expect(alerts).toEqual([]);
-      await flow.tell(Asked, { item: 'a', n });
+      await flow.send(Asked, { item: 'a', n });
       await flow.settled();
       vi.advanceTimersByTime(10_000);
     }
@@ -232,13 +231,13 @@ describe('a flow', () => {
 
   it('replays deterministically and reports where a changed agent first diverges', async () => {
     const sum = (factor: number) =>
-      agent('sum', { takes: [Asked], says: [Billed], memory: 0 }, ({ item, n }, { say, memory, remember }) => {
-        const next = memory + (n > 2 ? n * factor : n);
-        say(Billed, { item, n: next });
-        remember(next);
+      agent('sum', { inputs: [Asked], outputs: [Billed], state: 0 }, ({ item, n }, { emit, state, setState }) => {
+        const next = state + (n > 2 ? n * factor : n);
+        emit(Billed, { item, n: next });
+        setState(next);
       });
     const flow = await open({ agents: [sum(1)] });
-    for (const n of [1, 2, 3, 4]) await flow.tell(Asked, { item: 'a', n });
+    for (const n of [1, 2, 3, 4]) await flow.send(Asked, { item: 'a', n });
     await flow.settled();
     const same = await replayFlow({ home, name: 'shop', agents: [sum(1)] });
     expect(same).toMatchObject({ messages: 4, differing: 0, first: null, missing: 0, after: same.before });
@@ -250,7 +249,7 @@ describe('a flow', () => {
 
   it.each([1, 1000, 100_000])('reports changed state values on replay, but not reordered keys (%i characters)', async (chars) => {
     const keep = (make: (n: number, text: string) => object) =>
-      agent('keep', { inputs: [Asked], outputs: [Billed] }, ({ n }, ctx) => ctx.remember(make(n, 'x'.repeat(chars)) as never));
+      agent('keep', { inputs: [Asked], outputs: [Billed] }, ({ n }, ctx) => ctx.setState(make(n, 'x'.repeat(chars)) as never));
     const flow = await open({ agents: [keep((n, text) => ({ n, text }))] });
     for (const n of [1, 2, 3]) await flow.send(Asked, { item: 'a', n });
     await flow.settled();
@@ -261,18 +260,18 @@ describe('a flow', () => {
 
   it('rolls back a failing canary without losing messages, until its source changes', async () => {
     const called: string[] = [];
-    const count = (next: { edition: string; handler: (data: { item: string; n: number }) => unknown }) =>
+    const count = (canary: { version: string; handler: (data: { item: string; n: number }) => unknown }) =>
       agent(
         'count',
-        { takes: [Asked], says: [Billed], memory: 0, tries: 1 },
-        ({ item }, { say, memory, remember }) => {
-          say(Billed, { item, n: memory + 1 });
-          remember(memory + 1);
+        { inputs: [Asked], outputs: [Billed], state: 0, maxAttempts: 1 },
+        ({ item }, { emit, state, setState }) => {
+          emit(Billed, { item, n: state + 1 });
+          setState(state + 1);
         },
-        { next: { ...next, share: 50 } },
+        { canary: { ...canary, share: 50 } },
       );
     const broken = {
-      edition: '2',
+      version: '2',
       handler({ item }: { item: string }): void {
         called.push(item);
         throw new Error('cannot count');
@@ -280,7 +279,7 @@ describe('a flow', () => {
     };
     const ask = async (flow: Flow, from: number): Promise<void> => {
       const numbers = Array.from({ length: 60 }, (_, n) => from + n);
-      await Promise.all(numbers.map((n) => flow.tell(Asked, { item: `i${n % 20}`, n })));
+      await Promise.all(numbers.map((n) => flow.send(Asked, { item: `i${n % 20}`, n })));
       await flow.settled();
     };
     const first = await open({ agents: [count(broken)] });
@@ -288,7 +287,7 @@ describe('a flow', () => {
     const { release } = (await first.status()).agents[0]!;
     expect(release).toMatchObject({ state: 'rolled-back', share: 0, why: expect.stringContaining('failed') });
     expect(await first.deadLetters()).toEqual([]);
-    expect((await first.said()).length).toBe(60);
+    expect((await first.outputs()).length).toBe(60);
     await flows.pop()!.close();
     const again = await open({ agents: [count(broken)] });
     const before = called.length;
@@ -296,35 +295,35 @@ describe('a flow', () => {
     expect(called.length).toEqual(before);
     expect((await again.status()).agents[0]!.release).toEqual(release);
     await flows.pop()!.close();
-    const other = { edition: '2', handler: ({ item }: { item: string }) => void called.push(item) };
+    const other = { version: '2', handler: ({ item }: { item: string }) => void called.push(item) };
     await ask(await open({ agents: [count(other)] }), 120);
     expect(called.length).toBeGreaterThan(before);
   });
 
   it("confines a handler's mutations of state and message to that attempt", async () => {
-    const terms = { takes: [Asked], says: [Billed], memory: { sum: 0 }, tries: 1 };
-    const count = agent('count', terms, (data, { say, memory, remember }) => {
+    const terms = { inputs: [Asked], outputs: [Billed], state: { sum: 0 }, maxAttempts: 1 };
+    const count = agent('count', terms, (data, { emit, state, setState }) => {
       const { item, n } = data;
-      memory.sum += n;
+      state.sum += n;
       data.n = 0;
       if (n === 10) throw new Error('not this one');
-      say(Billed, { item, n: memory.sum });
-      remember(memory);
+      emit(Billed, { item, n: state.sum });
+      setState(state);
     });
     const flow = await open({ agents: [count] });
-    for (const n of [1, 10, 100]) await flow.tell(Asked, { item: 'a', n });
+    for (const n of [1, 10, 100]) await flow.send(Asked, { item: 'a', n });
     await flow.settled();
-    await flow.tell(Asked, { item: 'b', n: 2 });
+    await flow.send(Asked, { item: 'b', n: 2 });
     await flow.settled();
     expect(await billed(flow)).toMatchObject([{ n: 1 }, { n: 101 }, { n: 2 }]);
     expect((await flow.deadLetters())[0]!.bytes).toContain('"n":10');
   });
 
   it('applies backpressure to senders at a full queue, preserving their order', async () => {
-    const bill = agent('bill', { takes: [Asked], says: [Billed], waitingMax: 8 }, (data, { say }) => say(Billed, data));
+    const bill = agent('bill', { inputs: [Asked], outputs: [Billed], waitingMax: 8 }, (data, { emit }) => emit(Billed, data));
     const flow = await open({ agents: [bill] });
     const all = Array.from({ length: 20 }, (_, n) => ({ item: 'a', n }));
-    await Promise.all(all.map((one) => flow.tell(Asked, one)));
+    await Promise.all(all.map((one) => flow.send(Asked, one)));
     await flow.settled();
     expect((await flow.deadLetters()).length).toBe(0);
     expect(await billed(flow)).toEqual(all);
@@ -334,7 +333,7 @@ describe('a flow', () => {
     execFileSync('git', ['init', '-q'], { cwd: home });
     const begun: number[] = [];
     const working = Promise.withResolvers<void>();
-    const pay = agent('pay', { takes: [Asked], says: [Billed], once: true }, async ({ n }, { signal }) => {
+    const pay = agent('pay', { inputs: [Asked], outputs: [Billed], atMostOnce: true }, async ({ n }, { signal }) => {
       const isAgain = begun.includes(n);
       begun.push(n);
       if (isAgain) return;
@@ -343,13 +342,13 @@ describe('a flow', () => {
       await untilStopped(signal);
     });
     const flow = await open({ home: join(home, '.skein'), agents: [pay] });
-    for (const n of [1, 2]) await flow.tell(Asked, { item: 'a', n });
+    for (const n of [1, 2]) await flow.send(Asked, { item: 'a', n });
     await working.promise;
-    const fleet = await openFleet(home);
-    if (!fleet.ok) throw new Error(fleet.problem.what);
-    const halted = await fleet.value.halt({ scope: 'agent/pay', level: 'HALTED', reason: 'test', key: null });
+    const runs = await openRuns(home);
+    if (!runs.ok) throw new Error(runs.problem.what);
+    const halted = await runs.value.halt({ scope: 'agent/pay', level: 'HALTED', reason: 'test', key: null });
     if (!halted.ok) throw new Error(halted.problem.what);
-    await fleet.value.resumeHalt(halted.value.id, 'test', null);
+    await runs.value.resumeHalt(halted.value.id, 'test', null);
     await flow.settled();
     expect(begun).toEqual([1, 2]);
     expect(await flow.deadLetters()).toMatchObject([{ reason: 'unavailable' }, { reason: 'halted' }]);
@@ -358,9 +357,9 @@ describe('a flow', () => {
   it('does not resume an interrupted message on a version that was since rolled back', async () => {
     let calls = 0;
     const working = Promise.withResolvers<void>();
-    const bill = agent('bill', { takes: [Asked], says: [Billed], tries: 1 }, (data, { say }) => say(Billed, data), {
-      next: {
-        edition: '2',
+    const bill = agent('bill', { inputs: [Asked], outputs: [Billed], maxAttempts: 1 }, (data, { emit }) => emit(Billed, data), {
+      canary: {
+        version: '2',
         async handler(_, { signal }) {
           working.resolve();
           if ((calls += 1) === 1) await untilStopped(signal);
@@ -370,7 +369,7 @@ describe('a flow', () => {
     const edition = { agent: 'bill', edition: bill.plan.next!.edition };
     const first = await open({ agents: [bill] });
     await decideEdition(home, 'shop', edition, 'promoted', 'ann');
-    await first.tell(Asked, { item: 'a', n: 1 });
+    await first.send(Asked, { item: 'a', n: 1 });
     await working.promise;
     await flows.pop()!.close();
     await decideEdition(home, 'shop', edition, 'rolled-back', 'ann');
@@ -382,19 +381,19 @@ describe('a flow', () => {
 
   it("does not count downtime towards a message's timeout", async () => {
     const working = Promise.withResolvers<void>();
-    const terms = { takes: [Asked], says: [Billed], tries: 1 };
+    const terms = { inputs: [Asked], outputs: [Billed], maxAttempts: 1 };
     const cut = agent('bill', terms, (_, { signal }) => {
       working.resolve();
       return untilStopped(signal);
     });
-    await (await open({ agents: [cut] })).tell(Asked, { item: 'a', n: 1 });
+    await (await open({ agents: [cut] })).send(Asked, { item: 'a', n: 1 });
     await working.promise;
     await flows.pop()!.close();
     vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 60_000 });
     onTestFinished(() => void vi.useRealTimers());
-    const bill = agent('bill', terms, async (data, { say, signal, now }) => {
+    const bill = agent('bill', terms, async (data, { emit, signal, now }) => {
       if (now < Date.now() - 30_000) await untilStopped(signal); // no time is left for this try
-      say(Billed, data);
+      emit(Billed, data);
     });
     const again = await open({ agents: [bill] });
     await again.settled();
@@ -402,24 +401,19 @@ describe('a flow', () => {
   });
 
   it('refuses to open without an agent that has pending messages', async () => {
-    const never = agent('later', { takes: [Asked], says: [Billed] }, () => Promise.reject(new Error('not yet')));
+    const never = agent('later', { inputs: [Asked], outputs: [Billed] }, () => Promise.reject(new Error('not yet')));
     const flow = await open({ agents: [never] });
-    await flow.tell(Asked, { item: 'a', n: 1 });
+    await flow.send(Asked, { item: 'a', n: 1 });
     await flows.pop()!.close();
     await expect(open({ agents: [forwardingAgent('other', Asked, Billed)] })).rejects.toThrow(
       'a shop.event.asked.v1 message is still queued for agent later: keep that agent and contract in the flow until its queue is empty',
     );
   });
 
-  it('refuses to open with mismatched contracts and names them', async () => {
-    const wrong = openFlow({
-      home,
-      name: 'x',
-      takes: [Asked],
-      agents: [forwardingAgent('price', Asked, Priced), forwardingAgent('bill', Billed, Priced)],
-    });
-    await expect(wrong).rejects.toThrow(
-      /shop\.event\.priced\.v1 is emitted by price, bill, but no agent receives it.*billed\.v1 is an input of bill, but no agent emits it/,
-    );
+  it('refuses an input that no agent receives and an output that none emits', () => {
+    const define = () =>
+      fleet({ name: 'x', inputs: [Billed], outputs: [Risky], agents: [forwardingAgent('price', Asked, Priced)] });
+    expect(define).toThrow('shop.event.billed.v1 is an input of the flow, but no agent receives it');
+    expect(define).toThrow('shop.intent.risky.v1 is an output of the flow, but no agent emits it');
   });
 });

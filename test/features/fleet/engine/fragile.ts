@@ -1,5 +1,5 @@
 /** Agents with faults that only some messages show. */
-import { agent, type Contract, defineContract, GiveUp, Type } from '../../../../src/entry/index.ts';
+import { agent, type Contract, defineContract, NonRetryableError, Type } from '../../../../src/entry/index.ts';
 
 const Data = Type.Object(
   { item: Type.String(), n: Type.Integer({ minimum: 0, maximum: 1000 }), note: Type.Optional(Type.String()) },
@@ -13,15 +13,15 @@ const Rate: Contract<{ readonly rate: number }> = defineContract(
 );
 
 /** Divides by what it saw before. */
-export const average = agent('average', { takes: [Taken], says: [Rate], memory: 1 }, ({ n }, { say, memory, remember }) => {
-  say(Rate, { rate: Math.round(1000 / memory) });
-  remember(n);
+export const average = agent('average', { inputs: [Taken], outputs: [Rate], state: 1 }, ({ n }, { emit, state, setState }) => {
+  emit(Rate, { rate: Math.round(1000 / state) });
+  setState(n);
 });
-export const dice = agent('dice', { takes: [Taken], says: [Rate] }, (_, { say }) => {
-  say(Rate, { rate: Math.floor(Math.random() * 1e9) });
+export const dice = agent('dice', { inputs: [Taken], outputs: [Rate] }, (_, { emit }) => {
+  emit(Rate, { rate: Math.floor(Math.random() * 1e9) });
 });
 /** What it gives up is decided, and no fault. */
-export const sound = agent('sound', { takes: [Taken], says: [Rate] }, ({ n, note }, { say }) => {
-  if (note === undefined) throw new GiveUp('nothing was noted');
-  say(Rate, { rate: n });
+export const sound = agent('sound', { inputs: [Taken], outputs: [Rate] }, ({ n, note }, { emit }) => {
+  if (note === undefined) throw new NonRetryableError('nothing was noted');
+  emit(Rate, { rate: n });
 });

@@ -4,10 +4,11 @@ import { expect, it } from 'vitest';
 import { replay } from '../../../../src/core/host/index.ts';
 import { handlerRequests } from '../../../../src/core/ports/index.ts';
 import { describeFlow } from '../../../../src/features/fleet/engine/definition/description.ts';
-import { agent, defineContract, openFlow, Type } from '../../../../src/entry/index.ts';
+import { agent, defineContract, Type } from '../../../../src/entry/index.ts';
 import { journalRows, readJournal, readEntries } from '../../../../src/runtime/embedded/index.ts';
 import { fromHistory, SqliteHistory } from '../../../../src/runtime/embedded/store/history/history.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
+import { openEngine } from '../../../../src/features/fleet/engine/open.ts';
 
 const Job = defineContract('job', Type.Object({}));
 
@@ -17,8 +18,8 @@ it('journals the result of a step once, and gives it back to readers and to a re
   const work = agent('work', { inputs: [Job] }, async (_, ctx) => {
     await Promise.all(results.map((result) => ctx.step('ask', () => result)));
   });
-  const definition = { name: 'shop', inputs: [Job], agents: [work] };
-  const flow = await openFlow({ ...definition, home, record: true });
+  const definition = { name: 'shop', inputs: [Job], outputs: [], agents: [work] };
+  const flow = await openEngine({ ...definition, home }, { fleet: 'shop' });
   const { id } = await flow.send(Job, {});
   await flow.settled();
   await flow.close();
@@ -40,6 +41,6 @@ it('journals the result of a step once, and gives it back to readers and to a re
   const host = basename(address);
   const [life] = readJournal(path);
   expect(life.gaps).toEqual([]);
-  const { rooms } = describeFlow(definition, address);
+  const { rooms } = describeFlow({ ...definition, fleet: 'shop' }, address);
   expect(replay({ rooms, seed: `flow/${host}`, host, life, entries: readEntries(path) })).toMatchObject({ kind: 'same' });
 });

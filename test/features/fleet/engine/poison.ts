@@ -2,7 +2,7 @@
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { agent, defineContract, openFlow, Type } from 'skein/fleet';
+import { agent, defineContract, fleet, Type } from 'skein/fleet';
 
 const home = process.argv[2]!;
 const Job = defineContract('test.event.job.v1', Type.String());
@@ -19,7 +19,7 @@ const worker = agent('worker', { inputs: [Job], maxAttempts: 2 }, async (job, ct
   while (hasOpenStep()) await sleep(1);
   if (isPoisoned) process.kill(process.pid, 'SIGKILL');
 });
-const flow = await openFlow({ name: 'test', home, inputs: [Job], agents: [worker] });
+const flow = await fleet({ name: 'test', inputs: [Job], agents: [worker] }).open({ home });
 await Promise.all(['a', 'poison', 'b'].map((job) => flow.send(Job, job, job)));
 await flow.settled();
 const letters = (await flow.deadLetters()).map(({ bytes, detail }) => [JSON.parse(bytes!).data, detail]);

@@ -88,14 +88,19 @@ it('resumes the running and queued messages, the state and the outputs that were
   await host.say(Job, { key: 'a', n: 0 });
   await host.close();
 
-  const sum = agent('sum', { takes: [Job], says: [Sum], memory: 0 }, ({ key, n }, { say, memory, remember }) => {
-    remember(memory + n);
-    say(Sum, { key, n: memory + n });
+  const sum = agent('sum', { inputs: [Job], outputs: [Sum], state: 0 }, ({ key, n }, { emit, state, setState }) => {
+    setState(state + n);
+    emit(Sum, { key, n: state + n });
   });
   const delivered: number[] = [];
-  const flow = await open({ takes: [Job], says: [Sum], agents: [sum], onSaid: ({ number }) => void delivered.push(number) });
+  const flow = await open({
+    inputs: [Job],
+    outputs: [Sum],
+    agents: [sum],
+    onOutput: ({ number }) => void delivered.push(number),
+  });
   await flow.settled();
-  expect((await flow.said()).map(({ number, message: { data: sent } }) => [number, sent])).toMatchObject([
+  expect((await flow.outputs()).map(({ number, message: { data: sent } }) => [number, sent])).toMatchObject([
     [7, { n: 7 }],
     [8, { n: 101 }],
     [9, { n: 103 }],

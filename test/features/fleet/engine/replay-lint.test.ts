@@ -116,7 +116,7 @@ describe('opening a flow whose handler has nondeterministic code', () => {
       const protocol = fileURLToPath(new URL('../../../../src/core/protocol/index.ts', import.meta.url));
       writeFileSync(
         join(home, 'main.ts'),
-        `import { agent, openFlow } from ${JSON.stringify(skein)};
+        `import { agent, fleet } from ${JSON.stringify(skein)};
       import { defineContract, Type } from ${JSON.stringify(protocol)};
       interface Removed {
         by: 'the compiler';
@@ -126,7 +126,7 @@ describe('opening a flow whose handler has nondeterministic code', () => {
         await ctx.sleep(Date.now()); // skein-ignore
         await ctx.sleep(Math.random());
       });
-      await (await openFlow({ name: 'test', home: 'state', agents: [work] })).close();`,
+      await (await fleet({ name: 'test', agents: [work] }).open({ home: 'state' })).close();`,
       );
       const compilerOptions = { target: 99, module: 99, inlineSourceMap: true, removeComments: true };
       const { outputText } = ts.transpileModule(readFileSync(join(home, 'main.ts'), 'utf8'), {

@@ -7,7 +7,7 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { explainMessage } from '../../../../src/operations/ledger/explain-message.ts';
 import { pruneHosts } from '../../../../src/operations/ledger/prune.ts';
 import { findLedgerStores, verifyAllLedgers } from '../../../../src/operations/ledger/verify-all.ts';
-import { agent, defineContract, openFlow, replayFlow, Type } from '../../../../src/entry/index.ts';
+import { agent, defineContract, fleet, replayFlow, Type } from '../../../../src/entry/index.ts';
 import { repositoryPlaces } from '../../../../src/runtime/embedded/places.ts';
 import { eventually } from '../../../support/poll.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
@@ -30,7 +30,7 @@ afterEach(async () => {
 let drafts = 0;
 const quote = agent('quote', { offers: [Quote] }, ({ n }) => ({ cents: n * 100 }));
 const bill = (factor = 1) =>
-  agent('bill', { inputs: [Order], outputs: [Invoice], memory: 0 }, async ({ text }, ctx) => {
+  agent('bill', { inputs: [Order], outputs: [Invoice], state: 0 }, async ({ text }, ctx) => {
     const n = await ctx.step('draft', () => ((drafts += 1), text.length), { ledger: true });
     ctx.spend({ tokens: 12, usd: 0.5 });
     if (text.startsWith('wait')) await ctx.waitForSignal('go');
@@ -41,7 +41,7 @@ const bill = (factor = 1) =>
   });
 
 async function open(options = {}) {
-  flow = await openFlow({ name: 'shop', home, inputs: [Order], outputs: [Invoice], agents: [bill(), quote], ...options });
+  flow = await fleet({ name: 'shop', inputs: [Order], outputs: [Invoice], agents: [bill(), quote], ...options }).open({ home });
 }
 
 async function close() {

@@ -1,7 +1,7 @@
 /** A shop whose process is killed: it prices and counts what is asked for, and notes outside under which keys it asked for a price. */
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { agent, defineContract, openFlow, Type } from 'skein';
+import { agent, defineContract, fleet, Type } from 'skein';
 
 const Data = Type.Object({ item: Type.String(), n: Type.Integer(), sum: Type.Integer() }, { additionalProperties: false });
 const terms = { orderingKey: 'item' };
@@ -10,33 +10,32 @@ const Priced = defineContract('shop.event.priced.v1', Data, terms);
 const Billed = defineContract('shop.event.billed.v1', Data, terms);
 
 const [home, count] = process.argv.slice(2) as [string, string];
-const flow = await openFlow({
-  home,
+const flow = await fleet({
   name: 'shop',
-  takes: [Asked],
-  says: [Billed],
+  inputs: [Asked],
+  outputs: [Billed],
   agents: [
-    agent('price', { takes: [Asked], says: [Priced] }, async (asked, { say, idempotencyKey, attempt }) => {
+    agent('price', { inputs: [Asked], outputs: [Priced] }, async (asked, { emit, idempotencyKey, attempt }) => {
       appendFileSync(join(home, 'asked.log'), `${asked.n} ${idempotencyKey}\n`);
       if (asked.n % 7 === 0 && attempt === 1) throw new Error('the price list is being printed');
-      say(Priced, asked);
-      say(Priced, { ...asked, sum: 1 }); // two for one, so that a lost half would be seen
+      emit(Priced, asked);
+      emit(Priced, { ...asked, sum: 1 }); // two for one, so that a lost half would be seen
     }),
     agent(
       'bill',
-      { takes: [Priced], says: [Billed], memory: 0, tries: 1 },
-      ({ item, n }, { say, memory, remember }) => {
-        say(Billed, { item, n, sum: memory + n });
-        remember(memory + n);
+      { inputs: [Priced], outputs: [Billed], state: 0, maxAttempts: 1 },
+      ({ item, n }, { emit, state, setState }) => {
+        emit(Billed, { item, n, sum: state + n });
+        setState(state + n);
       },
-      { next: { edition: '2', share: 50, handler: () => Promise.reject(new Error('it was never tried before')) } },
+      { canary: { version: '2', share: 50, handler: () => Promise.reject(new Error('it was never tried before')) } },
     ),
   ],
-  onSaid: () => void process.stdout.write('.'),
-});
-for (let n = 0; n < Number(count); n++) await flow.tell(Asked, { item: `i${n % 4}`, n, sum: 0 }, `ask ${n}`);
+  onOutput: () => void process.stdout.write('.'),
+}).open({ home });
+for (let n = 0; n < Number(count); n++) await flow.send(Asked, { item: `i${n % 4}`, n, sum: 0 }, `ask ${n}`);
 await flow.settled();
-const said = [...(await flow.said()), ...(await flow.said(100)), ...(await flow.said(200))];
+const said = [...(await flow.outputs()), ...(await flow.outputs(100)), ...(await flow.outputs(200))];
 process.stdout.write(
   `\n${JSON.stringify({ said: said.map(({ message }) => message.data), letters: await flow.deadLetters(), agents: (await flow.status()).agents })}\n`,
 );

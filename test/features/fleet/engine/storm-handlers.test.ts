@@ -71,7 +71,10 @@ async function storm(seed: number, plant: (room: Actor) => Actor = (room) => roo
       return [a, b, ...prices, signal, await step(8)];
     },
   );
-  const description = describeFlow({ name: 'storm', agents: [order, price], outputs: [Done] }, ADDRESS);
+  const description = describeFlow(
+    { name: 'storm', fleet: 'storm', agents: [order, price], inputs: [], outputs: [Done] },
+    ADDRESS,
+  );
   const delayMsMax = [0, 5, 50][seed % 3]!;
   const store = new SimStore({
     timeline,

@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { openFlowWith } from '../../../../src/features/fleet/engine/open.ts';
+import { openEngine } from '../../../../src/features/fleet/engine/open.ts';
 import { StreamWriters } from '../../../../src/features/fleet/engine/streams/stream-writer.ts';
 import { agent, defineContract, Type } from '../../../../src/entry/index.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
@@ -24,7 +24,7 @@ function manualWriter() {
 it("commits a step's buffered stream chunks in the same transaction as its result", async () => {
   const home = temporaryDirectory('stream-writer');
   const Asked = defineContract('asked', Type.Null());
-  const writer = agent('writer', { takes: [Asked] }, async (_, ctx) => {
+  const writer = agent('writer', { inputs: [Asked] }, async (_, ctx) => {
     for (let n = 0; n < 10; n++) {
       await ctx.step('write', async () => {
         void ctx.write('first');
@@ -40,9 +40,12 @@ it("commits a step's buffered stream chunks in the same transaction as its resul
     const found = JSON.stringify(writes).match(/(?:chunk|result) \d/g);
     if (found !== null) commits.push(found);
   };
-  const flow = await openFlowWith({ home, name: 'steps', takes: [Asked], agents: [writer] }, { onCommitted });
+  const flow = await openEngine(
+    { home, name: 'steps', inputs: [Asked], agents: [writer], outputs: [] },
+    { fleet: 'steps', onCommitted },
+  );
   try {
-    await flow.tell(Asked, null, 'one');
+    await flow.send(Asked, null, 'one');
     await flow.settled();
   } finally {
     await flow.close();

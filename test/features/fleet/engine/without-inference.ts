@@ -3,7 +3,7 @@ import inspector from 'node:inspector';
 import { syncBuiltinESMExports } from 'node:module';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promiseHooks } from 'node:v8';
-import { agent, defineContract, openFlow, Type } from 'skein/fleet';
+import { agent, defineContract, fleet, Type } from 'skein/fleet';
 
 const counts = { hooksWhileAwaiting: 0, stacksInMap: 0, inspectorSessions: 0 };
 const Job = defineContract('job', Type.Boolean());
@@ -33,7 +33,7 @@ const work = agent('work', { offers: [Job] }, async (isWarmUp, ctx) => {
   return [name, rates, (await ctx.race({ approved: ctx.waitForSignal('approved') })).value];
 });
 
-const flow = await openFlow({ name: 'test', home: process.argv[2], agents: [work] });
+const flow = await fleet({ name: 'test', agents: [work] }).open({ home: process.argv[2] });
 await flow.call(Job, true);
 promiseHooks.createHook = () => ((hooks += 1), () => (hooks -= 1));
 const captureStackTrace = Error.captureStackTrace.bind(Error);

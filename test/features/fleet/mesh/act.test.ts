@@ -5,7 +5,7 @@ import { describeFleetApi } from '../../../../src/features/fleet/index.ts';
 import { simulateFleet } from '../../../../src/features/fleet/testing/simulate-fleet.ts';
 import { hostId } from '../../../../src/platform/host-address.ts';
 import { readLedger } from '../../../../src/runtime/embedded/store/ledger/ledger-page.ts';
-import { agent, connectFleet, defineContract, fleet, openFlow, Type } from '../../../../src/entry/index.ts';
+import { agent, connectFleet, defineContract, fleet, Type } from '../../../../src/entry/index.ts';
 import { newHome, opened } from '../running-fleets.ts';
 import { command, idle, outcomes, PATIENT, recorder, SAFE, Switch, Vote } from './meshes.ts';
 
@@ -154,7 +154,6 @@ test('invalid definitions and arguments are refused with their cause', async () 
   expect(() => acting('a', handlers, { offers: [Vote] })).toThrow('offers');
   const Gated = defineContract('gated', Type.Object({}), { risk: 'gated' });
   expect(() => acting('a', handlers, { actions: [Gated] })).toThrow('not gated');
-  await expect(openFlow({ name: 'plain', inputs: [], agents: [acting('a', handlers)] })).rejects.toThrow('need fleet()');
   const { mesh } = await opened(edge(acting('a', handlers)));
   await expect(mesh.act(Switch, { version: 'x' })).rejects.toMatchObject({ code: 'invalid-data' });
   for (const options of [{ quorum: 2 }, { at: new Date(NaN) }, { members: [] }, { idempotencyKey: '' }, { window: 1 }]) {

@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { backUp, restore } from '../../../../src/entry/index.ts';
+import { backUp } from '../../../../src/operations/backup/backup.ts';
+import { restore } from '../../../../src/operations/backup/restore.ts';
 import { until } from '../../../support/poll.ts';
 import { Batch, coordination } from '../coordination.ts';
 import { newHome, opened } from '../running-fleets.ts';

@@ -5,7 +5,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { LEDGER_KINDS } from '../../../../src/core/protocol/ledger.ts';
 import { partitionDirectory } from '../../../../src/features/fleet/names.ts';
 import { openMemory } from '../../../../src/features/memory/index.ts';
-import { agent, defineContract, fleet, openFlow, Type } from '../../../../src/entry/index.ts';
+import { agent, defineContract, fleet, Type } from '../../../../src/entry/index.ts';
 import { readEntries } from '../../../../src/runtime/embedded/store/ledger/entries.ts';
 import { journalRows } from '../../../../src/runtime/embedded/store/history/journal-rows.ts';
 import { planPrune } from '../../../../src/runtime/embedded/store/pruning/prune-plan.ts';
@@ -72,10 +72,9 @@ describe('with a retention in an embedded fleet', { timeout: 600_000 }, () => {
     }
   });
 
-  it('idleStateMs is validated and accepted only by a fleet', async () => {
+  it('idleStateMs is validated', () => {
     const Ask = defineContract('ask', Type.Object({}));
     const options = { name: 'shop', agents: [agent('desk', { offers: [Ask] }, () => null)] };
     expect(() => fleet({ ...options, retention: { maxAgeMs: 1000, idleStateMs: 5 } })).toThrow('idleStateMs');
-    await expect(openFlow({ ...options, retention: { maxAgeMs: 1000, idleStateMs: 1000 } })).rejects.toThrow('idleStateMs');
   });
 });

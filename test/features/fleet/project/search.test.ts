@@ -4,7 +4,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { partitionDirectory } from '../../../../src/features/fleet/names.ts';
-import { agent, defineContract, NonRetryableError, openFlow, Type } from '../../../../src/entry/index.ts';
+import { agent, defineContract, NonRetryableError, Type } from '../../../../src/entry/index.ts';
 import { pruneHosts } from '../../../../src/operations/ledger/index.ts';
 import { cli, filesWith } from '../erasure.ts';
 import { runCli } from '../places.ts';
@@ -43,21 +43,6 @@ describe('message search in the CLI', () => {
     onTestFinished(() => app.close());
     return { app, world, home, skein: inHome(home), directory: partitionDirectory(home, name, 0) };
   }
-
-  it('lists the messages of a flow that keeps no journal', async () => {
-    const Job = defineContract('job', Type.Object({ plan: Type.String() }));
-    const worker = agent('worker', { inputs: [Job], concurrency: 3 }, async ({ plan }, ctx) => {
-      if (plan === 'fail') throw new NonRetryableError('no stock');
-      if (plan === 'wait') await ctx.sleep(3_600_000);
-    });
-    const home = newHome();
-    const flow = await openFlow({ home, name: 'plain', agents: [worker], inputs: [Job], unjournaled: true });
-    onTestFinished(() => flow.close());
-    for (const plan of ['pass', 'fail', 'wait']) await flow.send(Job, { plan });
-    const states = async (...filter) => new Set((await inHome(home)('messages', ...filter)).messages.map(({ state }) => state));
-    await expect.poll(() => states()).toEqual(new Set(['completed', 'failed', 'waiting']));
-    expect(await states('--error', 'no stock')).toEqual(new Set(['failed']));
-  });
 
   it('applies a bulk action only after confirmation, and only to the matching messages', async () => {
     const { app, world, skein } = await openShop();

@@ -8,7 +8,6 @@ import {
   fleet,
   NonRetryableError,
   offer,
-  openFlow,
   simulateFleet,
   Type,
 } from '../../../../src/entry/index.ts';
@@ -345,6 +344,5 @@ describe('shards in a fleet', () => {
     expect(() => named('a', { maxCostUsd: Number.NaN })).toThrow('maxCostUsd');
     expect(() => shardFromDefinition({ name: 'a', work: { a() {} }, requires: { a: { trust: 2 } } })).toThrow('"requires"');
     await expect(open([named('a'), agent('b', { offers: [Fix] }, () => {})])).rejects.toThrow('with shard()');
-    await expect(openFlow({ home: fixture.home, name: 'f', agents: [named('a')] })).rejects.toThrow('needs fleet()');
   });
 });

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { RunNews, RunView } from '../../../../src/entry/index.ts';
-import { openFleet } from '../../../../src/entry/index.ts';
+import { openRuns } from '../../../../src/entry/index.ts';
 import { defineGoal } from '../../../../src/features/run/goals/engine/goal-definition.ts';
 import { pack as builtIn } from '../../../../src/features/run/goals/index.ts';
 import { blocksOf, scratchProject } from '../../../manual/examples.ts';
@@ -51,7 +51,7 @@ describe('a third-party goal that uses only the public types', () => {
       'b.txt': 'clean\n',
       'gen.txt': '// @generated, do not edit\nx  \n',
     });
-    const opened = await openFleet(top);
+    const opened = await openRuns(top);
     if (!opened.ok) throw new Error(opened.problem.what);
     const prepared = await opened.value.prepare(request(top, { goals: ['tidy-lines'], packs: [pack], checks: [] }));
     if (!prepared.ok) throw new Error(prepared.problem.what);

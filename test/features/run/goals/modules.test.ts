@@ -36,7 +36,6 @@ describe('--goal with a module', () => {
     [['my/g.mjs x.js y'], { 'my/g.mjs': `export default { goals: [${goal('a')}] }` }, ['a x.js y']],
     [['./my goals/g.mjs#b x', './my goals/g.mjs#a'], { 'my goals/g.mjs': two }, ['b x', 'a']],
     [['./g.mjs'], { 'g.mjs': `export default { goals: [${goal('a')}, ${goal('b', undefined, 'runByDefault: true,')}] }` }, ['b']],
-    [['./g.mjs'], { 'g.mjs': "export default { name: 'old', says: 's', unasked: false, plan() {} }" }, ['old']],
     [['./g.cjs'], { 'g.cjs': `module.exports = ${goal('a')}` }, ['a']],
   ])('loads the goals for the arguments %j', async (goals, files, selected) => {
     expect(await load(goals, files)).toMatchObject({ ok: true, value: { goals: selected } });

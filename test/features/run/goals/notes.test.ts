@@ -1,12 +1,12 @@
 /** What a plan says about a request that may not do what its author meant. */
 import { expect, it } from 'vitest';
 import { pack } from '../../../../src/features/run/goals/index.ts';
-import { openFleet } from '../../../../src/entry/index.ts';
+import { openRuns } from '../../../../src/entry/index.ts';
 import { repository, request, shell } from '../repositories.ts';
 
 async function prepare(over) {
   const top = repository('notes', { 'a.js': 'let a;\n' });
-  const prepared = await (await openFleet(top)).value.prepare(request(top, { checks: [], packs: [pack], ...over }));
+  const prepared = await (await openRuns(top)).value.prepare(request(top, { checks: [], packs: [pack], ...over }));
   expect(prepared.problem).toBeUndefined();
   return prepared.value;
 }

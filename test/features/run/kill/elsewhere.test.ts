@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import type { Fleet, LiveRun } from '../../../../src/entry/index.ts';
+import type { Runs, LiveRun } from '../../../../src/entry/index.ts';
 import { until } from '../../../support/poll.ts';
 import { clone } from '../elsewhere.ts';
 import { fleetOf, git, repository, request, shell } from '../repositories.ts';
@@ -18,7 +18,7 @@ function working(sleep: string): number {
 }
 
 interface RemoteRun {
-  readonly fleet: Fleet;
+  readonly fleet: Runs;
   readonly top: string;
   readonly far: string;
   readonly machine: string;

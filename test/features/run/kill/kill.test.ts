@@ -1,7 +1,7 @@
 /** A run's recovery from a killed process supervisor, and the consistency check on which the other kill tests rely. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Fleet, RunRequest } from 'skein';
+import type { Runs, RunRequest } from 'skein';
 import { describe, expect, it } from 'vitest';
 import { killHard, supervisorPid as findSupervisorPid } from '../process.ts';
 import { fleetOf, git, repository, request, shell } from '../repositories.ts';
@@ -11,7 +11,7 @@ import { inspect as assertRunIsConsistent } from '../rounds.ts';
 const RUN_ID = '1';
 
 describe('a run whose process supervisor is killed during the baseline checks', () => {
-  async function startRun(fleet: Fleet, runRequest: RunRequest) {
+  async function startRun(fleet: Runs, runRequest: RunRequest) {
     const prepared = await fleet.prepare(runRequest);
     if (!prepared.ok) throw new Error(prepared.problem.what);
 
@@ -20,7 +20,7 @@ describe('a run whose process supervisor is killed during the baseline checks', 
     return started.value;
   }
 
-  async function countRunningChecks(fleet: Fleet): Promise<number> {
+  async function countRunningChecks(fleet: Runs): Promise<number> {
     const view = await fleet.read(RUN_ID);
     if (!view.ok) return 0;
     return view.value.processes.filter(({ command }) => command.includes('check.sh')).length;

@@ -17,7 +17,6 @@ import {
 } from '../../../../core/kernel/index.ts';
 import { aContract, type Contract, type DataOf, type ResultOf } from '../../../../core/protocol/index.ts';
 import type { Acting, ActingOptions, ActionHandlers } from './actions.ts';
-import { eitherName } from './aliases.ts';
 import type { AgentContext } from './context.ts';
 import {
   type AgentPayload,
@@ -40,9 +39,9 @@ import { encodeValue } from '../storage/values.ts';
 import { anAction, someLabels } from './member-rules.ts';
 import { type AnyHandler, runHandler } from '../execution/run-handler.ts';
 import type { FlowServices, RunIo } from '../execution/run-services.ts';
+import { refuseRemovedOptions } from '../../../../platform/removed-options.ts';
 
-export type { Turn } from './context.ts';
-export { GiveUp, NonRetryableError } from '../failures.ts';
+export { NonRetryableError } from '../failures.ts';
 
 const ASYNC_CONCURRENCY = 8;
 const SYNC_CONCURRENCY = 256; // a synchronous handler runs one call at a time, while earlier results are being committed
@@ -78,8 +77,6 @@ export interface AgentOptions<I extends Contracts, M, O extends Contracts = Cont
   readonly outputs?: O;
   /** The initial state. Each ordering key has its own; with `order: 'all'` there is one in total. Default: null. */
   readonly state?: M;
-  /** Another name for `state`. */
-  readonly memory?: M;
   /** `key` (default): messages with the same ordering key are handled in order. `all`: all messages are. */
   readonly order?: 'key' | 'all';
   /** Never call the handler twice for one message: after an error, timeout, halt or crash it is a dead letter. Default: false. */
@@ -121,22 +118,6 @@ export interface AgentOptions<I extends Contracts, M, O extends Contracts = Cont
   readonly scopes?: readonly string[];
   /** In a cluster, only nodes with all of these labels run the agent, such as `{ region: 'eu' }`. Default: any node. */
   readonly placement?: Readonly<Record<string, string>>;
-  /** @deprecated Use `inputs`. */
-  readonly takes?: I;
-  /** @deprecated Use `outputs`. */
-  readonly says?: O;
-  /** @deprecated Use `atMostOnce`. */
-  readonly once?: true;
-  /** @deprecated Use `concurrency`. */
-  readonly atOnce?: number;
-  /** @deprecated Use `maxAttempts`. */
-  readonly tries?: number;
-}
-
-/** @deprecated Use `AgentOptions`. */
-export interface AgentTerms<C extends Contracts, M> extends AgentOptions<C, M> {
-  readonly takes: C;
-  readonly says: Contracts;
 }
 
 /** A new version of a handler. It starts on a share of the messages and is then promoted or rolled back. */
@@ -152,27 +133,15 @@ export interface CanaryOptions<H> {
    * far show that the larger share would stay within this limit. Default: 1.
    */
   readonly maxFailurePercent?: number;
-  /** @deprecated Use `version`. */
-  readonly edition?: string;
-  /** @deprecated Use `maxFailurePercent`. */
-  readonly costMax?: number;
-}
-
-/** @deprecated Use `CanaryOptions`. */
-export interface NextHandler<H> extends Omit<CanaryOptions<H>, 'version'> {
-  readonly edition: string;
-  readonly version?: string;
 }
 
 /** The last argument of `agent`. */
 export interface AgentRelease<H> {
   /** A new version that runs beside the handler. */
-  readonly canary?: CanaryOptions<H> | NextHandler<H>;
-  /** @deprecated Use `canary`. */
-  readonly next?: CanaryOptions<H> | NextHandler<H>;
+  readonly canary?: CanaryOptions<H>;
 }
 
-/** The result of `agent`, to be passed to `fleet`, `openFlow`, `replayFlow` or `fuzzAgent`. */
+/** The result of `agent`, to be passed to `fleet`, `replayFlow` or `fuzzAgent`. */
 export interface Agent<I extends Contracts = Contracts, O extends Contracts = Contracts, F extends Contracts = Contracts> {
   /** The contracts that it receives. */
   readonly inputs: I;
@@ -217,7 +186,6 @@ const RULES = {
   offers: contracts,
   outputs: contracts,
   state: is.anything,
-  memory: is.anything,
   order: is.oneOf('key', 'all'),
   atMostOnce: is.boolean,
   idempotent: is.boolean,
@@ -234,11 +202,6 @@ const RULES = {
   slo: is.shape({ p95: is.required(is.number(0)) }),
   scopes: is.listOf(is.text, 0, SCOPES_MAX),
   placement: someLabels,
-  takes: contracts,
-  says: contracts,
-  once: is.boolean,
-  atOnce: aLimit,
-  tries: aLimit,
 };
 
 const ACTING_RULES = {
@@ -251,12 +214,10 @@ const ACTING_RULES = {
 };
 
 const aCanary = is.shape<CanaryOptions<unknown>>({
-  version: is.text,
+  version: is.required(is.text),
   handler: is.required(is.function),
   share: is.number(-Infinity), // the range is checked when the flow is assembled
   maxFailurePercent: is.number(0, 100),
-  edition: is.text,
-  costMax: is.number(0, 100),
 });
 
 /**
@@ -275,18 +236,7 @@ export function agent<const A extends Contracts, P = undefined>(
   handlers: ActionHandlers<NoInfer<A>, P>,
 ): Agent<readonly [], readonly [], readonly []>;
 /**
- * Defines an agent with the option names of the first release.
- *
- * @deprecated Use `inputs` and `outputs`.
- */
-export function agent<const I extends Contracts, M = null>(
-  name: string,
-  options: AgentOptions<I, M, Contracts, readonly []> & { readonly takes: I },
-  handler: Handler<I, M>,
-  release?: AgentRelease<Handler<I, M>>,
-): Agent<I, Contracts, readonly []>;
-/**
- * Defines an agent for `fleet` or `openFlow`. The name is lower case letters, digits and hyphens, and starts with a letter.
+ * Defines an agent for `fleet`. The name is lower case letters, digits and hyphens, and starts with a letter.
  *
  * @throws InvalidOptionError if an option is unknown or invalid, or there are neither `inputs` nor `offers`.
  * @example
@@ -339,16 +289,18 @@ function actingAgent(name: string, options: ActingOptions, handlers: ActionHandl
 
 function handlingAgent(name: string, options: AnyOptions, handler: AnyHandler, release: AgentRelease<AnyHandler>): Agent {
   const owner = `agent ${name}`;
+  refuseRemovedOptions(owner, 'agent', options);
+  refuseRemovedOptions(owner, 'release', release);
   checkOptions<AnyOptions>(owner, options, RULES);
   checkArgument(owner, 'handler', handler, is.function);
-  checkOptions<AgentRelease<unknown>>(owner, release, { canary: aCanary, next: aCanary });
-  const canary = eitherName(owner, release, 'canary', 'next');
-  const inputs = eitherName(owner, options, 'inputs', 'takes');
+  checkOptions<AgentRelease<unknown>>(owner, release, { canary: aCanary });
+  const { canary } = release;
+  const { inputs } = options;
   if (inputs === undefined && options.offers === undefined) {
     throw new InvalidOptionError(`${owner}: "inputs" is required; list the contracts that it receives, or give it "offers"`);
   }
   const isAsync = [handler, canary?.handler].some((one) => types.isAsyncFunction(one));
-  const next = canary === undefined ? {} : { next: buildCanaryPlan(name, canary) };
+  const next = canary === undefined ? {} : { next: buildCanaryPlan(canary) };
   // Detects from the source text whether a handler may register compensations (undo steps) with `onAbort`.
   const compensates = [handler, canary?.handler].some((one) => String(one).includes('onAbort'));
   const plan: FlowAgent = {
@@ -358,7 +310,7 @@ function handlingAgent(name: string, options: AnyOptions, handler: AnyHandler, r
   };
   const problem = findInvalidKeyOption(plan);
   if (problem !== null) throw new InvalidOptionError(`${owner}: ${problem}`);
-  const initialState = encodeValue(eitherName(owner, options, 'state', 'memory') ?? null, `the initial state of ${owner}`);
+  const initialState = encodeValue(options.state ?? null, `the initial state of ${owner}`);
   const run = (payload: AgentPayload, io: RunIo, flow?: FlowServices): Promise<RunOutcome> => {
     const chosen = canary !== undefined && payload.edition === plan.next?.edition ? canary.handler : handler;
     return runHandler({ plan, handler: chosen, initialState }, payload, io, flow);
@@ -395,7 +347,6 @@ export const anAgent: OptionRule = is.rule('an agent from agent()', (value) => {
 });
 
 function buildAgentPlan(name: string, inputs: Contracts, options: AnyOptions, isAsync: boolean): FlowAgent {
-  const owner = `agent ${name}`;
   const {
     order = 'key',
     waitingMax = WAITING_MAX,
@@ -411,15 +362,15 @@ function buildAgentPlan(name: string, inputs: Contracts, options: AnyOptions, is
   return {
     name,
     takes: [...new Set([...inputs, ...offers])],
-    says: [...(eitherName(owner, options, 'outputs', 'says') ?? [])],
+    says: [...(options.outputs ?? [])],
     offers: [...offers],
     order,
-    kind: eitherName(owner, options, 'atMostOnce', 'once') === true ? 'once' : 'idempotent',
-    atOnce: eitherName(owner, options, 'concurrency', 'atOnce') ?? (isAsync ? ASYNC_CONCURRENCY : SYNC_CONCURRENCY),
+    kind: options.atMostOnce === true ? 'once' : 'idempotent',
+    atOnce: options.concurrency ?? (isAsync ? ASYNC_CONCURRENCY : SYNC_CONCURRENCY),
     waitingMax: Math.min(waitingMax, Number.MAX_SAFE_INTEGER),
     timeoutMs: timeLimit(timeoutMs),
-    retry: retryPolicy(RETRY, eitherName(owner, options, 'maxAttempts', 'tries'), options.backoff),
-    ...((options.maxAttempts ?? options.tries ?? options.backoff) === undefined && { hasDefaultRetry: true }),
+    retry: retryPolicy(RETRY, options.maxAttempts, options.backoff),
+    ...((options.maxAttempts ?? options.backoff) === undefined && { hasDefaultRetry: true }),
     ...(breaker === undefined ? {} : { breaker: breaker && (acceptPayload(breaker, 'the breaker') as BreakerOptions) }),
     scopes: [...(options.scopes ?? [])],
     ...(rateLimit === undefined ? {} : { rateLimit: { ...rateLimit } }),
@@ -435,11 +386,8 @@ function buildAgentPlan(name: string, inputs: Contracts, options: AnyOptions, is
  * Builds the plan of a canary. Its version id (`edition`) includes a hash of the handler's source, so that a corrected handler
  * gets a new trial after a rollback. `costMax` is `maxFailurePercent` in failures per million messages.
  */
-function buildCanaryPlan(name: string, canary: Partial<CanaryOptions<unknown>>): CanaryPlan {
-  const owner = `canary of agent ${name}`;
-  const version = eitherName(owner, canary, 'version', 'edition');
-  if (version === undefined) throw new InvalidOptionError(`${owner}: "version" is required, such as version: '2'`);
-  const percent = eitherName(owner, canary, 'maxFailurePercent', 'costMax') ?? MAX_FAILURE_PERCENT;
+function buildCanaryPlan(canary: CanaryOptions<unknown>): CanaryPlan {
+  const { version, maxFailurePercent: percent = MAX_FAILURE_PERCENT } = canary;
   return {
     edition: `${version} ${sha256Hex(String(canary.handler)).slice(0, 8)}`,
     share: canary.share ?? CANARY_SHARE_PERCENT,

@@ -145,16 +145,10 @@ export interface AgentRuntime {
 export interface AgentContext<M = unknown, O extends Contract = Contract, G extends FlowMessage = FlowMessage> {
   /** Emits a copy of the data. All messages are committed together when the handler returns, and none if it throws. */
   readonly emit: <C extends O>(contract: C, data: NoInfer<Sendable<C>>, options?: EmitOptions) => void;
-  /** @deprecated Use `emit`. */
-  readonly say: <T>(contract: Contract<T>, data: NoInfer<T>) => void;
   /** The state stored for this message's ordering key when the handler started, or the agent's initial state. */
   readonly state: M;
   /** Sets the state for the next message with the same key; null deletes it. It is committed when the handler returns. */
   readonly setState: (state: M | null) => void;
-  /** Another name for `state`. */
-  readonly memory: M;
-  /** Another name for `setState`. */
-  readonly remember: (memory: M | null) => void;
   /**
    * Runs a function once and stores its result: JSON, `Date`, `Map`, `Set`, `bigint`, bytes or `Error`. Resolves when the result
    * is durable.
@@ -394,6 +388,3 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
   /** Aborted on a halt, on timeout, on suspension, when the flow closes, and with a `CancelledError` on cancellation. */
   readonly signal: AbortSignal;
 }
-
-/** Another name for `AgentContext`. */
-export type Turn<M = unknown> = AgentContext<M>;

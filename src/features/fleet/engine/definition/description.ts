@@ -2,19 +2,14 @@
  * Builds the parts of a flow that do not depend on where it runs: its validated plan (the agents' contracts and limits as plain
  * data), its actor, and a function that connects its handlers and callers to a host. An embedded flow, a cluster partition and a
  * simulation all start from this description.
- *
- * `takes`, `says` and `onSaid` are older names of `inputs`, `outputs` and `onOutput`. An agent's `offers` are the contracts that
- * it can be called with, and `atOnce` is its concurrency.
  */
-import { checkOptions, InvalidOptionError, is, errorMessage, type OptionRules } from '../../../../core/kernel/index.ts';
+import { errorMessage } from '../../../../core/kernel/index.ts';
 import type { RefusedInput } from '../../../../core/host/index.ts';
 import { inEmptyContext } from '../../../../platform/empty-context.ts';
-import { CannotStart } from '../../../../platform/open-host.ts';
 import type { RecordWrite, Actor } from '../../../../core/ports/index.ts';
-import { aContract, type Contract, isHaltScope } from '../../../../core/protocol/index.ts';
+import { type Contract, isHaltScope } from '../../../../core/protocol/index.ts';
 import { FlowActivities, type FlowActivity, type PlannedAgent } from '../execution/activities.ts';
-import { aBudget, agent, anAgent, SCOPES_MAX } from './agent.ts';
-import { eitherName } from './aliases.ts';
+import { agent, SCOPES_MAX } from './agent.ts';
 import { findRecipient } from '../client/chosen-ids.ts';
 import { type ClusterServices, FlowClient } from '../client/client.ts';
 import {
@@ -28,13 +23,12 @@ import {
   type Spend,
   type FlowActorOptions,
   isSystemAgent,
-  findPlanProblems,
   OUTPUT_AGENT,
   type PartitionOptions,
   WHOLE,
 } from '../core/index.ts';
-import { findAmbiguity, namesUsers, offerersByType } from '../core/plan.ts';
-import type { FlowDefinition, FlowOptions } from '../flow.ts';
+import { namesUsers } from '../core/plan.ts';
+import type { FlowDefinition } from '../flow.ts';
 import { acceptPayload } from '../storage/payloads.ts';
 import { ERASURE_PREFIX, parseErasureKey, USER_TABLE } from '../core/retention/user-index.ts';
 import { type FlowPort, readAll } from '../port.ts';
@@ -52,8 +46,8 @@ const OUTPUT_CONCURRENCY = 8;
 
 /** What `fleet()` adds to a flow. */
 export interface FlowInternals {
-  /** The fleet's name. If it is set, the policy gate sees the emitting agent as the source of a message. */
-  readonly fleet?: string | undefined;
+  /** The fleet's name. */
+  readonly fleet: string;
   /** Returns the members to add to a handler's context or to replace in it. */
   readonly extendContext?: FlowServices['extendContext'];
   /** Contracts that every agent may emit without listing them. */
@@ -115,72 +109,12 @@ export interface FlowEngine {
   release(): Promise<void>;
 }
 
-const contracts = is.listOf(aContract);
-const aLimit = is.rule(
-  'a positive integer or Infinity',
-  (value) => value === Infinity || (Number.isSafeInteger(value) && (value as number) > 0),
-);
-
-export const DEFINITION_RULES: OptionRules<FlowDefinition> = {
-  name: is.required(is.text),
-  agents: is.required(is.listOf(anAgent)),
-  inputs: contracts,
-  outputs: contracts,
-  slo: is.shape({ p95: is.required(is.number(0)), until: is.required(aContract) }),
-  budget: aBudget,
-  keepOutputs: aLimit,
-  keepResultsMs: aLimit,
-  strictReplay: is.boolean,
-  parseStoredInputs: is.boolean,
-  deduplicateEmitted: is.boolean,
-  onOutput: is.function,
-  takes: contracts,
-  says: contracts,
-  onSaid: is.function,
-};
-
-/**
- * Validates a flow's definition and builds its description, and lints its handlers. `address` is the address of the flow's host. Options
- * that belong to the host are ignored.
- *
- * @throws InvalidOptionError for an invalid option, and CannotStart if the agents' contracts do not connect.
- */
-export function describeFlow(
-  options: FlowDefinition & FlowInternals & Pick<FlowOptions, 'retention'>,
-  address: string,
-): FlowDescription {
-  const { name, slo, budget, keepOutputs, keepResultsMs, fleet, extendContext, onEvent } = options;
+/** Builds a flow's description, and lints its handlers. `address` is the address of the flow's host. */
+export function describeFlow(options: FlowDefinition & FlowInternals, address: string): FlowDescription {
+  const { name, inputs, outputs, slo, budget, keepOutputs, keepResultsMs, fleet, extendContext, onOutput, onEvent } = options;
   const owner = `flow ${name}`;
-  const ownOptions = Object.keys(DEFINITION_RULES).map((key) => [key, options[key as keyof FlowDefinition]]);
-  checkOptions<FlowDefinition>(owner, Object.fromEntries(ownOptions), DEFINITION_RULES);
-
-  const agentWithActions = fleet === undefined ? options.agents.find(({ plan }) => plan.actions !== undefined) : undefined;
-  if (agentWithActions !== undefined) {
-    throw new InvalidOptionError(`${owner}: the agent ${agentWithActions.plan.name} has actions, which need fleet()`);
-  }
-  const shard = fleet === undefined ? options.agents.find(({ plan }) => plan.isShard === true) : undefined;
-  if (shard !== undefined) throw new InvalidOptionError(`${owner}: ${shard.plan.name} is a shard, which needs fleet()`);
-
-  const takes = eitherName(owner, options, 'inputs', 'takes');
-  const says = eitherName(owner, options, 'outputs', 'says') ?? [];
-  const onOutput = eitherName(owner, options, 'onOutput', 'onSaid');
-  if (takes === undefined && options.agents.every(({ plan }) => (plan.offers ?? []).length === 0)) {
-    throw new InvalidOptionError(`${owner}: "inputs" is required; list the contracts that send() accepts`);
-  }
-
   const agents = planAgents(options);
-  const plan: FlowPlan = { agents: agents.map((one) => one.plan), takes: [...(takes ?? [])], says: [...says] };
-  const problems = [...findPlanProblems(options.agents.length === 0 ? { ...plan, agents: [] } : plan)];
-  // Without a fleet, a contract that several agents offer is an error.
-  if (fleet === undefined) problems.push(...[...offerersByType(plan.agents)].flatMap((offer) => findAmbiguity(...offer) ?? []));
-  if (problems.length > 0) {
-    throw new CannotStart({
-      kind: 'usage',
-      what: `the flow ${name} is not wired correctly`,
-      details: problems,
-      next: 'list each contract in the outputs of its producer and the inputs of its consumer',
-    });
-  }
+  const plan: FlowPlan = { agents: agents.map((one) => one.plan), takes: [...inputs], says: [...outputs] };
   lintHandlers(options.agents);
 
   const allContracts = [...plan.takes, ...plan.says, ...plan.agents.flatMap((one) => [...one.takes, ...one.says])];
@@ -204,8 +138,6 @@ export function describeFlow(
     holdsOutputs: options.holdsOutputs,
     keepResultsMs,
     idleStateMs: options.idleStateMs,
-    deduplicateEmitted: options.deduplicateEmitted,
-    namesSenders: fleet !== undefined,
     hasEvents: onEvent !== undefined,
     partition: options.partition,
     wallClock: options.wallClock,
@@ -242,9 +174,8 @@ export function describeFlow(
         readThreads: (query) => joinSlices((from) => (options.cluster ?? client.access).threads(query, from)),
         extendContext,
         replayRules,
-        parseStoredInputs: options.parseStoredInputs,
         transactionOwner: {
-          fleet: fleet ?? name,
+          fleet,
           maxAgeMs: options.retention?.maxAgeMs,
           readErasures: async () => (await readAll(port, USER_TABLE, ERASURE_PREFIX)).map(({ key }) => parseErasureKey(key)),
         },
@@ -261,7 +192,7 @@ export function describeFlow(
         plan,
         activities.signalContracts,
         guarded(`onOutput of ${owner}`, onOutput),
-        { name: fleet ?? name, address, cluster: options.cluster },
+        { name: fleet, address, cluster: options.cluster },
       );
 
       const report = guarded(`onEvent of ${owner}`, onEvent) ?? warn;
@@ -319,7 +250,7 @@ function fairShare(demands: readonly number[], total: number): number {
  * Completes each agent's plan with the system outputs, a halt scope and a cap on concurrency. Also adds a system agent, in whose
  * queue outputs wait for approval.
  */
-function planAgents({ name, fleet = name, agents, systemOutputs = [] }: FlowDefinition & FlowInternals): PlannedAgent[] {
+function planAgents({ fleet, agents, systemOutputs = [] }: FlowDefinition & FlowInternals): PlannedAgent[] {
   const share = fairShare(
     agents.map(({ plan }) => plan.atOnce),
     IN_FLIGHT_MAX - OUTPUT_CONCURRENCY,

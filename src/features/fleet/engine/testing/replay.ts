@@ -20,13 +20,13 @@ import { fileBlobs } from '../../../../runtime/embedded/blobs.ts';
 import { fromHistory, SqliteHistory } from '../../../../runtime/embedded/store/history/history.ts';
 import { queryStore } from '../../../../runtime/embedded/store/reading.ts';
 import type { Agent } from '../definition/agent.ts';
-import { eitherName } from '../definition/aliases.ts';
 import { FLOW_REALM } from '../inspection/inspect.ts';
 import { offlineBlobs } from './offline.ts';
 import { checkOpenMessages, type OpenDifference, type OpenMessageStore } from '../inspection/open-messages.ts';
 import { comparableOutcome } from './recording.ts';
 import { readCompletions } from './replay-journal.ts';
 import type { RunIo } from '../execution/run-services.ts';
+import { refuseRemovedOptions } from '../../../../platform/removed-options.ts';
 
 /** The result of `replayFlow`. */
 export interface FlowReplayed {
@@ -66,9 +66,9 @@ export interface FlowDifference {
 
 /** The options of `replayFlow`. */
 export interface ReplayFlowOptions {
-  /** The state directory that was passed to `openFlow`. */
+  /** The fleet's state directory. */
   readonly home: string;
-  /** The flow's name. */
+  /** The fleet's name. */
   readonly name: string;
   /** The agents to replay. Steps, waits and calls return their recorded results; any other side effect of a handler happens again. */
   readonly agents: readonly Agent[];
@@ -78,8 +78,6 @@ export interface ReplayFlowOptions {
   readonly to?: Date | number;
   /** Run every message through its agent's canary version, whichever version handled it originally. Default: false. */
   readonly canary?: boolean;
-  /** @deprecated Use `canary`. */
-  readonly next?: boolean;
 }
 
 const aTime = is.rule('a valid Date, or milliseconds since the epoch', (value) =>
@@ -102,8 +100,9 @@ export function replayFlow(options: ReplayFlowOptions): Promise<FlowReplayed> {
 /** `replayFlow` with `services`, which are what a fleet adds to the context of its handlers. */
 export async function replayWith(
   options: ReplayFlowOptions,
-  services: Pick<RunIo, 'extendContext' | 'systemOutputs' | 'strictReplay' | 'parseStoredInputs'>,
+  services: Pick<RunIo, 'extendContext' | 'systemOutputs' | 'strictReplay'>,
 ): Promise<FlowReplayed> {
+  refuseRemovedOptions('replayFlow', 'replay', options);
   checkOptions<ReplayFlowOptions>('replayFlow', options, {
     home: is.required(is.path),
     name: is.required(is.text),
@@ -111,13 +110,12 @@ export async function replayWith(
     from: aTime,
     to: aTime,
     canary: is.boolean,
-    next: is.boolean,
   });
 
   const { home, name, agents } = options;
   const range = { from: Number(options.from ?? 0), to: Number(options.to ?? Number.MAX_SAFE_INTEGER) };
   if (range.from > range.to) throw new InvalidOptionError('replayFlow: "from" is later than "to"');
-  const useCanary = eitherName('replayFlow', options, 'canary', 'next') ?? false;
+  const useCanary = options.canary ?? false;
 
   const directory = join(home, 'hosts', hostAddress(FLOW_REALM, name).split('/')[1]!);
   const history = new SqliteHistory(join(directory, 'store.db'));
