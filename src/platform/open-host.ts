@@ -49,7 +49,7 @@ import { deadLetterCommands } from './dead-letters.ts';
 import { guarded, warn } from './callbacks.ts';
 import { anEnvelope, HostCalls } from './host-calls.ts';
 import { type HostCommands, serveCommands } from './host-commands.ts';
-import { CannotStart, checkedHostOptions, type HostOptions, type HostPlan, type HostRule } from './host-options.ts';
+import { CannotStart, checkedHostOptions, type HostOptions, type HostRule } from './host-options.ts';
 import { openActiveGate } from './policy/gate.ts';
 import type { OpenHost } from './host-handle.ts';
 import { AgentOwnership } from './agent-ownership.ts';
@@ -65,7 +65,7 @@ type Cleanups = (() => unknown)[];
 type HaltRecord = NonNullable<HostOptions['halts']>;
 
 export { CannotStart };
-export type { HostOptions, HostPlan, HostRule, OpenHost };
+export type { HostOptions, HostRule, OpenHost };
 
 /** The audience that reaches every host of a realm. Only for ephemeral messages: a durable message goes to one host. */
 export function allHosts(realm: string): string {

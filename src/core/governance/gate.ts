@@ -62,15 +62,13 @@ export interface PolicyAction extends Action {
   readonly names?: Pick<Action, 'principal' | 'resource'>;
   /** Allows the action even if no `permit` matches. A `forbid` still denies it. */
   readonly granted?: true;
-  /** Only policies that require approval apply. */
-  readonly approvalsOnly?: true;
 }
 
 /** A gate that can tell whether any policy applies to an action, before the full request is built. */
 export interface SelectiveGate extends Gate {
   decide(action: PolicyAction): Decision;
   /** Whether the scope of any policy includes this action. */
-  appliesTo(action: Pick<PolicyAction, 'kind' | 'name' | 'approvalsOnly'>): boolean;
+  appliesTo(action: Pick<PolicyAction, 'kind' | 'name'>): boolean;
 }
 
 export interface PolicyGateOptions {
@@ -114,12 +112,8 @@ export function cedarAction({ kind, name }: Pick<Action, 'kind' | 'name'>): Enti
   return new EntityRef('Action', kind === 'message' ? name : `do ${name}`);
 }
 
-function applicablePolicies(
-  set: PolicySet,
-  action: Pick<PolicyAction, 'kind' | 'name' | 'approvalsOnly'>,
-): readonly CompiledPolicy[] {
-  const policies = policiesFor(set.index, cedarAction(action));
-  return action.approvalsOnly === true ? policies.filter(({ approval }) => approval !== null) : policies;
+function applicablePolicies(set: PolicySet, action: Pick<PolicyAction, 'kind' | 'name'>): readonly CompiledPolicy[] {
+  return policiesFor(set.index, cedarAction(action));
 }
 
 /**
@@ -150,7 +144,7 @@ function decideAction(options: PolicyGateOptions, action: PolicyAction): PolicyD
     const decision: Decision = { verdict: 'deny', ...decisionBase, reason: 'bad-input' };
     return { decision, policies: [], held: [], errors: [], trims: [], halt: false };
   }
-  const overdue = action.approvalsOnly === true ? [] : set.packs.filter((pack) => action.at >= reviewDue(pack));
+  const overdue = set.packs.filter((pack) => action.at >= reviewDue(pack));
   const isGuarded = overdue.some((pack) => [...guardedGroups(pack)].some((group) => isInGroup(set, group, cedarAction(action))));
   if (isGuarded && (options.overdue ?? 'deny') === 'deny') {
     return toPolicyDecision({ verdict: 'deny', ...decisionBase, reason: 'review-overdue' }, answer);

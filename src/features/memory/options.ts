@@ -14,6 +14,7 @@ import { checkedRules, guardedMerge, type MergeFunction } from './merge-function
 import type { Sharing } from './shared/link.ts';
 import { aGroup, type ConsensusGroup } from './consensus/consensus-options.ts';
 import type { PendingLearnRequest } from './pending-learns.ts';
+import { refuseRemovedOptions } from '../../platform/removed-options.ts';
 
 /** The options of `openMemory`. */
 export interface MemoryOptions {
@@ -102,9 +103,6 @@ export interface MemoryOptions {
 /** Validated options, with the default conflict rules filled in. */
 export type CheckedOptions = Omit<MemoryOptions, 'config'> & { readonly config?: Partial<MemoryConfig> };
 
-/** @deprecated Use `MemoryOptions`. */
-export type MemoryPlan = MemoryOptions;
-
 const duration = is.rule('a number of milliseconds', (value) => typeof value === 'number' && value >= 0);
 
 const CONFIG: OptionRules<MemoryConfig> = {
@@ -176,6 +174,7 @@ const RULES: OptionRules<MemoryOptions> = {
  */
 export function checkedMemoryOptions(given: MemoryOptions, owner = 'openMemory'): CheckedOptions {
   const checked = withoutNulls(given);
+  refuseRemovedOptions(owner, 'memory', checked);
   checkOptions<MemoryOptions>(owner, checked, RULES);
   if (checked.nats !== undefined && (checked.peers === 'none' || checked.bus !== undefined)) {
     throw new InvalidOptionError(`${owner}: "nats" cannot be combined with "bus" or with peers: "none"`);

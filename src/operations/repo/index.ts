@@ -1,8 +1,8 @@
 /** One repository as a whole: `openRuns` and the checks behind `skein doctor`. */
-export { actingFor, listTasks, openFleet, openRuns, previewTask, siteOf, usingMemory } from './open.ts';
+export { actingFor, listTasks, openRuns, previewTask, siteOf, usingMemory } from './open.ts';
 export { examineHome, examineMachine, examinePlan, type Finding, missing } from './doctor.ts';
 export { RunReader, type RunSnapshot } from './run-reader.ts';
-export type { Fleet, OpenFleet, OpenRuns, Runs } from './types.ts';
+export type { OpenRuns, Runs } from './types.ts';
 export type { TaskKind, TaskOutline } from './run-outline.ts';
 export type { TaskList, WaitingTask } from './task-list.ts';
 export type { examineModels } from './doctor-models.ts';

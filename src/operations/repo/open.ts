@@ -14,7 +14,7 @@ import { Halts } from '../../platform/halt/halts.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { isRestoring } from '../backup/restoring.ts';
-import type { OpenFleet, Runs } from './types.ts';
+import type { Runs } from './types.ts';
 import { type Site, listRuns, readRun, runMetrics, runEvidence, saveReport, savedReport, runAccess } from './run-records.ts';
 import { dismiss, land, publish, publishTasks, recordSent } from './land.ts';
 import type { TaskList } from './task-list.ts';
@@ -36,20 +36,12 @@ import { orderHalt } from './run-halts.ts';
  * if (!opened.ok) throw new Error(opened.problem.what);
  * for (const { run, landed, tasks } of await opened.value.list()) console.log(`run ${run}: ${landed} of ${tasks} done`);
  */
-export function openRuns(
+export async function openRuns(
   cwd: string,
   options: { readonly home?: string; readonly sandbox?: boolean } = {},
 ): Promise<Outcome<Runs>> {
-  return open('openRuns', cwd, options);
-}
-
-/** The earlier name of `openRuns`. */
-export const openFleet: OpenFleet = (cwd, options = {}) => open('openFleet', cwd, options);
-
-/** Implements both public names. `caller` is the name to use in error messages. */
-async function open(caller: string, cwd: string, options: NonNullable<Parameters<OpenFleet>[1]>): Promise<Outcome<Runs>> {
-  checkArgument(caller, 'cwd', cwd, is.path);
-  checkOptions(caller, options, { home: is.path, sandbox: is.boolean });
+  checkArgument('openRuns', 'cwd', cwd, is.path);
+  checkOptions('openRuns', options, { home: is.path, sandbox: is.boolean });
   const { home, sandbox } = options;
   if (home === undefined) return openRepository(cwd, sandbox);
   const path = resolve(cwd, home);

@@ -185,9 +185,5 @@ export interface Runs {
   resetAgent(name: string): Promise<Outcome<{ readonly attempts: number }>>;
 }
 
-/** The earlier name of `Runs`. */
-export type Fleet = Runs;
-
 /** Finds the repository around a directory, or opens the state directory `home`. */
-export type OpenFleet = (cwd: string, options?: { readonly home?: string; readonly sandbox?: boolean }) => Promise<Outcome<Runs>>;
-export type OpenRuns = OpenFleet;
+export type OpenRuns = (cwd: string, options?: { readonly home?: string; readonly sandbox?: boolean }) => Promise<Outcome<Runs>>;

@@ -2,7 +2,8 @@
  * The policy gate of a running host, which allows or denies each message and effect under the active policy set. It picks up
  * later activations and rollbacks. It evaluates Skein's compiled form of the rules, so it does not load the Cedar engine.
  */
-import { CATALOGUE, CHANGED_WITHOUT_MINOR } from '../../core/contracts/index.ts';
+import { CATALOGUE } from '../../core/contracts/index.ts';
+import { CHANGED_WITHOUT_MINOR } from '../../migrations/platform/policy/contract-hashes.ts';
 import {
   contractDocument,
   createGate,
@@ -105,7 +106,7 @@ class ActiveGate implements SelectiveGate {
     return this.#current(REFRESH_MS).decide(action);
   }
 
-  appliesTo(action: Pick<PolicyAction, 'kind' | 'name' | 'approvalsOnly'>): boolean {
+  appliesTo(action: Pick<PolicyAction, 'kind' | 'name'>): boolean {
     return this.#current(REFRESH_MS).appliesTo(action);
   }
 

@@ -11,7 +11,6 @@ import { QueryError, type Query, type QueryAnswer, type QueryFilter, type QueryR
 const LIMIT_MAX = 1000;
 const FILTERS_MAX = 16; // each becomes a condition in one SQL statement
 const WORDS_MAX = 64; // in the search text
-const PLACES_MAX = 1000; // values in a query's deprecated `places` or `marks` option
 const BUFFERED_MAX = 20_000; // buffered changes: about 20 MB of small records, or half a second of indexing
 const RANKED_MAX = 2000; // records ranked by relevance per query, which takes about 2 ms
 
@@ -85,25 +84,18 @@ export class SqliteQuery implements Query {
   }
 
   #runQuery(request: QueryRequest): QueryAnswer {
-    const { room, table, text = '', filters = [], limit, cursor, places, marks, order = 'key' } = request;
+    const { room, table, text = '', filters = [], limit, cursor, order = 'key' } = request;
     if (!Number.isInteger(limit) || limit < 1 || limit > LIMIT_MAX) {
       throw new QueryError('invalid', `limit must be 1 to ${LIMIT_MAX}, got ${limit}`);
     }
     if (filters.length > FILTERS_MAX) {
       throw new QueryError('invalid', `the query has ${filters.length} filters, the limit is ${FILTERS_MAX}`);
     }
-    const deprecatedValueCount = Math.max(places?.length ?? 0, marks?.length ?? 0);
-    if (deprecatedValueCount > PLACES_MAX) {
-      throw new QueryError('invalid', `the query has ${deprecatedValueCount} places or marks, the limit is ${PLACES_MAX}`);
-    }
     this.#index();
     const conditions = ['room = ?', '"table" = ?'];
     const values: SQLInputValue[] = [room, table];
     for (const filter of filters) conditions.push(filterToSql(filter, values));
     const words = toSearchTerms(text);
-    // `places` and `marks` are deprecated filters. Every record now has the place '' and no marks, so asking for anything else
-    // matches nothing.
-    if (places?.includes('') === false || marks !== undefined) return { records: [], cursor: null };
     if (order === 'best') return { records: this.#findBestMatches(words, conditions, values, limit), cursor: null };
     if (cursor !== undefined) {
       conditions.push('key > ?');

@@ -93,7 +93,7 @@ function signedBytes(order: trading.Route, claims: Omit<trading.Approval, 'signa
 
 function readSeed(runtime: AgentContext['runtime']): Promise<Uint8Array> {
   const seed = approvalSeeds.get(runtime);
-  if (seed === undefined) throw asFinal(new InvalidOptionError('approvalKey needs a fleet: use fleet() instead of openFlow()'));
+  if (seed === undefined) throw asFinal(new InvalidOptionError('approvalKey needs a running fleet'));
   return seed();
 }
 

@@ -33,7 +33,7 @@ export interface OpenPartitionOptions extends Omit<PartitionOptions, 'limits'> {
   readonly onEvent: ((event: FleetEvent) => void) | undefined;
   /** What the node adds to the options of the flow. */
   readonly options: Pick<FlowOptions, 'home' | 'halts' | 'onFailed'>;
-  readonly internals: FlowInternals & HostInternals & { readonly backend: HostBackend };
+  readonly internals: Omit<FlowInternals, 'fleet'> & HostInternals & { readonly backend: HostBackend };
 }
 
 export interface OpenPartition {

@@ -249,7 +249,7 @@ export const MEMORY_AND_FLOWS: Commands = {
     argumentsMax: 3,
     summary: 'Inspect, replay and fuzz flows; manage canary releases',
     description: [
-      'Works on the flows that your programs open with `openFlow`, whether or not they are running. `replay` and `fuzz` exit with 1 when they find a difference or a failure.',
+      'Works on the queues and agents of fleets, whether or not they are running. `replay` and `fuzz` exit with 1 when they find a difference or a failure.',
     ],
     subcommands: [
       ['list', 'List the flows with their message counts and latency (default)'],

@@ -35,11 +35,10 @@ const SYSTEM_PREFIX = 'skein-';
 /** Translates the addresses of a flow and its agents into the principals and resources that policies use. */
 export class PolicyNames {
   readonly address: string;
-  /** The name of the fleet, or null for a plain flow, whose policies use the host's addresses. */
-  readonly fleet: string | null;
+  readonly fleet: string;
   readonly #actor: string;
 
-  constructor(address: string, fleet: string | null) {
+  constructor(address: string, fleet: string) {
     this.address = address;
     this.fleet = fleet;
     this.#actor = `${address}/${FLOW_ACTOR}`;
@@ -47,12 +46,12 @@ export class PolicyNames {
 
   /** The principal for everything outside the flow: the sender of inputs and the receiver of outputs. */
   get outside(): string {
-    return this.fleet === null ? this.address : `fleet:${this.fleet}`;
+    return `fleet:${this.fleet}`;
   }
 
   agent(name: string): string {
     if (name.startsWith(SYSTEM_PREFIX)) return this.outside;
-    return this.fleet === null ? `${this.#actor}/${name}` : `agent:${this.fleet}/${name}`;
+    return `agent:${this.fleet}/${name}`;
   }
 
   /**
@@ -151,7 +150,7 @@ export class FlowGate implements Gate {
     const start: PolicyAction = {
       ...action,
       ...(needsPayload ? { input: { ...(action.input as StartInput), message: { ...message, data: data() } } } : {}),
-      ...(names.fleet === null ? {} : { names: { principal: receiver, resource: receiver } }),
+      names: { principal: receiver, resource: receiver },
     };
     const first = active.decide(start);
 
@@ -198,11 +197,8 @@ export class FlowGate implements Gate {
     const isInBlob = referencedBlob(action.input) !== null;
     const input = isInBlob ? load(action.input as Json) : (action.input as Json);
     const sender = names.sender(action.principal, action.subject);
-    const first = active.decide({
-      ...action,
-      input,
-      ...(names.fleet === null ? {} : { names: { principal: sender, resource: names.outside } }),
-    });
+    const request: PolicyAction = { ...action, input, names: { principal: sender, resource: names.outside } };
+    const first = active.decide(request);
     const data = (): Json => (first.verdict === 'trim' ? (first.input as Json) : input);
     const decision = strictest(
       first,
@@ -218,9 +214,7 @@ export class FlowGate implements Gate {
   }
 
   /**
-   * Evaluates the delivery of a message. In a flow that is not part of a fleet, only rules annotated `@approval` apply, because
-   * its other rules were not written for deliveries. With `granted`, a delivery needs no `permit` rule, but a `forbid` rule still
-   * denies it.
+   * Evaluates the delivery of a message. With `granted`, a delivery needs no `permit` rule, but a `forbid` rule still denies it.
    */
   #decideDelivery(
     { id, approvals, at, retried }: Pick<Action, 'id' | 'approvals' | 'at' | 'retried'>,
@@ -229,8 +223,8 @@ export class FlowGate implements Gate {
     resource: string,
     data: () => Json,
   ): Decision[] {
-    const { active, restriction, names } = this.#options;
-    const scope = { kind: 'message', name: type, ...(names.fleet === null ? { approvalsOnly: true as const } : {}) } as const;
+    const { active, restriction } = this.#options;
+    const scope = { kind: 'message', name: type } as const;
     const request = (): PolicyAction => ({
       ...scope,
       id,

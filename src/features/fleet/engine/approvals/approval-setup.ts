@@ -46,12 +46,8 @@ export interface ApprovalOptions {
   readonly agents: readonly AgentContracts[];
   readonly inputs: readonly Contract[];
   readonly outputs: readonly Contract[];
-  /** Whether policies see `agent:<name>/<agent>` in place of the host's addresses. */
-  readonly fleet?: boolean | undefined;
   /** Cedar text or a file that applies in addition to the active policy. */
   readonly restriction?: string | URL | undefined;
-  /** The directory of the flow's host, if it is not the default one. */
-  readonly directory?: string | undefined;
   /**
    * The blob store, if the flow is a partition of a cluster. The gate reads payloads synchronously, so the blobs that it needs
    * must also be cached in the folder `blob-cache` of the host's directory.
@@ -75,8 +71,8 @@ export interface ApprovalSetup {
 /** @throws CannotStart if the program's own policy is invalid. */
 export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
   const { address, outputs, onApproval, clusterBlobs } = options;
-  const name = options.fleet === true ? options.name.split('/')[0]! : options.name; // a partition is `<fleet>/<number>`
-  const names = new PolicyNames(address, options.fleet === true ? name : null);
+  const name = options.name.split('/')[0]!; // a partition is `<fleet>/<number>`
+  const names = new PolicyNames(address, name);
   const vocabulary = buildVocabulary(options, names);
   const restriction = loadOwnPolicy({ ...options, name }, vocabulary);
   const outputTypes = new Set(outputs.map(({ type }) => type));
@@ -92,7 +88,7 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
   let gate: FlowGate | null = null;
   let home = '';
 
-  const store = (): string => join(options.directory ?? join(home, 'hosts', basename(address)), 'store.db');
+  const store = (): string => join(home, 'hosts', basename(address), 'store.db');
   const approvers = (): Approvers | null => {
     try {
       return readApprovers(home, undefined, clusterBlobs !== undefined);

@@ -97,14 +97,7 @@ const COLD_TABLES = [
   EMITTED_KEY_TABLE,
 ];
 /** Only the flow's own process may send these. */
-const COMMANDS: readonly Contract[] = [
-  flow.ReportIntent,
-  flow.SignalIntent,
-  flow.CancelIntent,
-  flow.StopIntent,
-  flow.DecideIntent,
-  ChargeIntent,
-];
+const COMMANDS: readonly Contract[] = [flow.SignalIntent, flow.CancelIntent, flow.StopIntent, flow.DecideIntent, ChargeIntent];
 const PARTITION_COMMANDS: readonly Contract[] = [flow.TransferIntent, flow.TransferredIntent, AdvanceIntent];
 const COMMAND_TYPES: ReadonlySet<string> = new Set([...COMMANDS, ...PARTITION_COMMANDS].map(({ type }) => type));
 
@@ -451,10 +444,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     const { type, data } = envelope;
     const work = this.#work;
     const by = sendingPerson(envelope, this.#options.address);
-    if (type === flow.ReportIntent.type) {
-      // Only the journals of earlier releases contain this message.
-      for (const report of (data as { readonly requests: readonly Report[] }).requests) this.#runs.report(report, context, out);
-    } else if (type === ChargeIntent.type) {
+    if (type === ChargeIntent.type) {
       const { entry } = data as Charge;
       if (entry !== undefined) out.audit({ kind: 'decision', body: entry as Json });
       out.answer(this.#runs.accounting.charge(data as Charge, context.now, out));
@@ -512,7 +502,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
    */
   #acceptMessage(envelope: Envelope, context: Context, out: ColdEffects): void {
     const work = this.#work;
-    const { address, takes, namesSenders } = this.#options;
+    const { address, takes } = this.#options;
     const { id, time, correlation, causation, approvals, subject } = envelope;
     const isWrapped = envelope.type === flow.TakeIntent.type || envelope.type === flow.TakeAnyIntent.type;
     const { type, data } = isWrapped ? (envelope.data as flow.Take) : envelope;
@@ -561,7 +551,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
 
     const from = envelope.source === `${address}/${FLOW_ACTOR}` && work.lines.has(subject) ? subject : undefined;
     const [, retriedAgent] = envelope.audience.split(`/${FLOW_ACTOR}/`);
-    const sender = options?.from ?? (retriedAgent === undefined && namesSenders === true ? from : undefined);
+    const sender = options?.from ?? (retriedAgent === undefined ? from : undefined);
     const source = sender === undefined ? envelope.source : work.agentAddress(sender);
     const inherited = {
       ...unpackTrace(envelope.traceparent),

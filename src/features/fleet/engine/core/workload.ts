@@ -72,9 +72,6 @@ export interface FlowActorOptions extends FlowPlan {
   readonly keepResultsMs?: number | undefined;
   /** How long a state is kept after its last message. Default: without a limit. */
   readonly idleStateMs?: number | undefined;
-  /** Whether a message that must pass the policy gate names the agent that emitted it as its source. */
-  readonly namesSenders?: boolean;
-  readonly deduplicateEmitted?: boolean | undefined;
   /** Whether to write events to `EVENT_TABLE`. */
   readonly hasEvents?: boolean;
   /** Present if the flow is a partition of a fleet in a cluster. */
@@ -154,7 +151,7 @@ export class Workload implements Lifecycle {
     this.archive = new Archive(options.keepOutputs, options.keepResultsMs, options.holdsOutputs);
     this.approvals = new Approvals(options.address);
     this.offerers = offerersByType(agents);
-    this.emittedKeys = new EmittedKeys(this, options.deduplicateEmitted === false ? [] : agents);
+    this.emittedKeys = new EmittedKeys(this, agents);
     this.#router = new MessageRouter(this, agents);
     this.#dispatcher = new CallDispatcher(this, this.#router);
     for (const agent of agents) {

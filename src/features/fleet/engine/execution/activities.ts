@@ -74,7 +74,7 @@ interface Batch {
 
 interface Hooks extends Pick<
   FlowServices,
-  'holds' | 'findRecipient' | 'readThreads' | 'extendContext' | 'replayRules' | 'parseStoredInputs' | 'transactionOwner'
+  'holds' | 'findRecipient' | 'readThreads' | 'extendContext' | 'replayRules' | 'transactionOwner'
 > {
   /** The budget of the whole flow. */
   readonly budget: Budget | undefined;
@@ -174,7 +174,6 @@ export class FlowActivities {
           !isSystemAgent(name) && hooks.holds?.(plan.name, signal, data, name) ? [name] : [],
         ),
       replayRules: hooks.replayRules,
-      parseStoredInputs: hooks.parseStoredInputs,
       transactionOwner: hooks.transactionOwner,
       readThreads: hooks.readThreads,
       extendContext: hooks.extendContext,

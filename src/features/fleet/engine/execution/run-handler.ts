@@ -2,8 +2,7 @@
  * Runs a handler once: loads its input and state, builds its context (`ctx`), and turns what it did into the activity's outcome.
  *
  * `Execution` replays the stored steps and suspends the run when the handler can only wait. `Operations` implements steps, waits
- * and calls, and `Publisher` implements streaming. `says` and `said` are the output contracts and the emitted messages. `say`,
- * `memory` and `remember` are older names of `emit`, `state` and `setState`.
+ * and calls, and `Publisher` implements streaming. `says` and `said` are the output contracts and the emitted messages.
  *
  * Some runs are special:
  * - `flow` is undefined: there is no host, as in a replay or a fuzz test. Steps without a stored result run only if `io.dry` is
@@ -242,7 +241,7 @@ class HandlerRun implements SuspendedRun {
     }
 
     const state = await this.#readState();
-    const data = await readStoredInput(this.#plan, message, blobs, (flow ?? io).parseStoredInputs !== false);
+    const data = await readStoredInput(this.#plan, message, blobs);
 
     const isReplayOnly = compensating === true || io.isCheck === true;
     const cancelled = isReplayOnly ? new AbortController() : null;
@@ -386,11 +385,8 @@ class HandlerRun implements SuspendedRun {
 
     const fields = {
       emit,
-      say: emit,
       state,
       setState,
-      memory: state,
-      remember: setState,
       step,
       transaction: (pool, name, run, options) => {
         const transaction = transactionStep({
@@ -654,7 +650,7 @@ function throwInterrupted(error: unknown): never {
 
 function needsFleet(method: string, part = 'memory'): never {
   throw asFinal(
-    new SkeinError('needs-fleet', `${method} needs the ${part} of a fleet: run this agent with fleet() instead of openFlow()`),
+    new SkeinError('needs-fleet', `${method} needs the ${part} of a fleet: use the fleet's replay() or simulateFleet()`),
   );
 }
 

@@ -33,7 +33,6 @@ export interface RunIo {
   readonly systemOutputs?: readonly Contract[];
   /** Without a host: the flow's option `strictReplay`. */
   readonly strictReplay?: boolean | undefined;
-  readonly parseStoredInputs?: boolean | undefined;
 }
 
 /** What a flow provides for one run. */
@@ -64,7 +63,6 @@ export interface FlowServices {
   /** Whether every node that may continue a message derives the keys of its tool calls from their input. */
   readonly hasToolKeys: () => boolean;
   readonly replayRules: ReplayRules;
-  readonly parseStoredInputs: boolean | undefined;
   readonly transactionOwner: TransactionOwner;
   /** Whether a budget covers the agent. */
   readonly hasBudget: boolean;

@@ -6,22 +6,17 @@ import { type FlowAgent, type FlowMessage, isSystemAgent } from '../core/index.t
 import { asFinal } from '../failures.ts';
 import { loadPayload } from '../storage/payloads.ts';
 
-/**
- * Without `isParsed`, only data from a blob is validated, which the host could not check.
- *
- * @throws InvalidDataError, which is final, if the contract rejects the data.
- */
+/** @throws InvalidDataError, which is final, if the contract rejects the data. */
 export async function readStoredInput(
   { name, takes }: FlowAgent,
   { type, data: stored }: FlowMessage,
   blobs: Pick<Blobs, 'get'>,
-  isParsed: boolean,
 ): Promise<Json> {
   // A large message is stored as a blob plus a few inline fields. The store returns those fields sorted, so sort them in the
   // first run too. Every run then sees the same field order.
   const isInline = referencedBlob(stored) === null;
   const data = isInline ? copyJson(stored, type) : await loadPayload(blobs, JSON.parse(canonicalJson(stored)) as Json, type);
-  if (isInline && (!isParsed || isSystemAgent(name))) return data;
+  if (isInline && isSystemAgent(name)) return data;
 
   // What the contract accepts unchanged has been transformed already.
   const contract = takes.find((taken) => taken.type === type);

@@ -59,7 +59,7 @@ export interface OpenMessagesChecked {
   readonly failing: readonly OpenDifference[];
 }
 
-type Services = Pick<RunIo, 'extendContext' | 'systemOutputs' | 'strictReplay' | 'parseStoredInputs'>;
+type Services = Pick<RunIo, 'extendContext' | 'systemOutputs' | 'strictReplay'>;
 
 /**
  * Checks every open (unfinished) message. `hasAllAgents` decides what happens to a message for an agent that is not in `agents`.
@@ -122,7 +122,7 @@ async function findProblem(
     new Error(`the handler did not reach its stored steps within ${CHECK_MS_MAX / 1000} s`),
   );
   try {
-    await readStoredInput(agent.plan, payload.message, store.blobs, true);
+    await readStoredInput(agent.plan, payload.message, store.blobs);
     if (isReplayed) await Promise.race([agent.run(payload, io), timedOut]);
     return null;
   } catch (error) {

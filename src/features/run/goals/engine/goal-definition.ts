@@ -7,6 +7,7 @@ import { inspect } from 'node:util';
 import { work } from '../../../../core/contracts/index.ts';
 import { validatorLibrary } from '../../../../core/protocol/schemas/schema.ts';
 import type { Goal, GoalDefinition, GoalPlan, GoalScene } from './goal-types.ts';
+import { refuseRemovedOptions } from '../../../../platform/removed-options.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -30,17 +31,14 @@ export function defineGoal(definition: GoalDefinition): Goal {
   return goalFrom(definition);
 }
 
-/**
- * Like `defineGoal`, for a value of unknown shape. It also accepts a finished `Goal`, in which `description` is named `says` and
- * `runByDefault` is named `unasked`.
- */
+/** Like `defineGoal`, for a value of unknown shape. */
 export function goalFrom(value: unknown): Goal {
   if (!isObject(value)) {
     throw new InvalidOptionError(`a goal must be an object with name, description and plan, not ${formatValue(value)}`);
   }
-  const { name, plan } = value;
-  const description = value.description ?? value.says;
-  const unasked = value.runByDefault ?? value.unasked ?? false;
+  refuseRemovedOptions('goal', 'goal', value);
+  const { name, description, plan } = value;
+  const runByDefault = value.runByDefault ?? false;
   if (typeof name !== 'string' || !NAME.test(name)) {
     throw new InvalidOptionError(`a goal's name must be 1 to 64 letters, digits, ".", "_" or "-", not ${formatValue(name)}`);
   }
@@ -49,32 +47,32 @@ export function goalFrom(value: unknown): Goal {
       `goal ${name}: description must be a string of 1 to ${DESCRIPTION_MAX} characters, not ${formatValue(description)}`,
     );
   }
-  if (typeof unasked !== 'boolean') {
-    throw new InvalidOptionError(`goal ${name}: runByDefault must be a boolean, not ${formatValue(unasked)}`);
+  if (typeof runByDefault !== 'boolean') {
+    throw new InvalidOptionError(`goal ${name}: runByDefault must be a boolean, not ${formatValue(runByDefault)}`);
   }
   if (typeof plan !== 'function') throw new InvalidOptionError(`goal ${name}: plan must be a function, not ${formatValue(plan)}`);
   return {
     name,
-    says: description,
-    unasked,
+    description,
+    runByDefault,
     async plan(scene) {
       const programs: unknown = await plan.call(value, scene);
       const unknown = Object.keys(isObject(programs) ? programs : {}).find((key) => !LISTS.includes(key));
       if (unknown !== undefined) {
         throw new InvalidOptionError(`plan() returned the unknown field "${unknown}" (known: ${LISTS.join(', ')})`);
       }
-      return planFrom(programs, { name, says: description }, scene.argument);
+      return planFrom(programs, { name, description }, scene.argument);
     },
   };
 }
 
 /** Returns a validated copy of what `plan()` returned, with defaults. Throws a TypeError that names the invalid field. */
-export function planFrom(value: unknown, goal: Pick<Goal, 'name' | 'says'>, argument: GoalScene['argument']): GoalPlan {
+export function planFrom(value: unknown, goal: Pick<Goal, 'name' | 'description'>, argument: GoalScene['argument']): GoalPlan {
   if (!isObject(value)) {
     throw new InvalidOptionError(`plan() must return an object such as { probes, agents }, not ${formatValue(value)}`);
   }
 
-  const { name, says: description } = goal;
+  const { name, description } = goal;
   return {
     probes: readSpecs<work.ProbeSpec>(value, 'probes', work.ProbeSpec, () => ({
       name,
