@@ -14,7 +14,7 @@ const IGNORE_COMMENT = /(?:\/\/|\/\*)\s*skein-ignore\b/;
 const THIS_FILE = toPath(import.meta.url ?? '');
 /** Empty if Skein is bundled with the user's code, because they then cannot be told apart. */
 const OWN_DIRECTORIES = ['src', 'dist'].flatMap((directory) => {
-  const root = /^(.*)\/(?:src|dist)\/features\/flow\/[^/]+$/.exec(THIS_FILE)?.[1];
+  const root = /^(.*)\/(?:src|dist)\/features\/fleet\/engine\/[^/]+$/.exec(THIS_FILE)?.[1];
   return root === undefined ? [] : [`${root}/${directory}/`];
 });
 
