@@ -7,6 +7,7 @@
 import type { Millis } from '../kernel/index.ts';
 import type { JournaledCommit, JournalInput } from './journal.ts';
 import type { LedgerEntry, StoreError } from './store.ts';
+import { requestsHolder } from '../../migrations/core/ports/report-messages.ts';
 
 export type HistoryDone<T> = (error: StoreError | null, value: T | null) => void;
 
@@ -86,10 +87,9 @@ export interface History {
 
 /**
  * Extracts from a journaled input what running handlers asked of their flow, such as storing a step's result. The `key` of each
- * request is `<agent>/<message id>`. The requests are in a `local` input, or in a message if an older version wrote the journal.
+ * request is `<agent>/<message id>`.
  */
 export function handlerRequests(input: JournalInput['input']): readonly Readonly<Record<string, unknown>>[] {
-  const isReport = input.kind === 'message' && input.envelope.type === 'flow.intent.report.v1';
-  const { requests } = (isReport ? input.envelope.data : input) as { readonly requests?: unknown };
+  const { requests } = requestsHolder(input) as { readonly requests?: unknown };
   return Array.isArray(requests) ? requests : [];
 }
