@@ -222,7 +222,12 @@ it('shows a fleet that a program opened, and shards', async () => {
   onTestFinished(async () => void (await Promise.all([flow.close(), shard.close()])));
   const { id } = await flow.send(Tick, {});
   await flow.settled();
-  expect((await api.get('/fleets')).body.items[0]).toMatchObject({ name: 'clock', kind: 'flow', state: 'running', completed: 1 });
+  expect((await api.get('/fleets')).body.items[0]).toMatchObject({
+    name: 'clock',
+    kind: 'fleet',
+    state: 'running',
+    completed: 1,
+  });
   expect(outlineOf(await timeline(id, 'clock'))).toContain('nap sleep : completed');
   expect((await api.get('/shards')).body.items).toContainEqual(
     expect.objectContaining({ name: 'worker', capabilities: ['add'] }),

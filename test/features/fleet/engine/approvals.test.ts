@@ -212,7 +212,7 @@ describe('a message that needs approval', { timeout: 60_000 }, () => {
     expect(await activate(root, reviewers)).toMatchObject({ value: { active: true } });
     const app = await start({ policy: undefined });
     for (const amount of [60.5, 200]) await app.send(Refund, { order: String(amount), amount });
-    await request(1);
+    await request();
     for (const { id } of asked) await decideApproval(home, id, 'approve');
     await app.settled();
     expect(paid.map(([amount]) => amount)).toEqual([60.5]);

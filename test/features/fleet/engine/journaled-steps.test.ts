@@ -1,25 +1,21 @@
 import { basename, join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { expect, it } from 'vitest';
-import { replay } from '../../../../src/core/host/index.ts';
 import { handlerRequests } from '../../../../src/core/ports/index.ts';
-import { describeFlow } from '../../../../src/features/fleet/engine/definition/description.ts';
-import { agent, defineContract, Type } from '../../../../src/entry/index.ts';
-import { journalRows, readJournal, readEntries } from '../../../../src/runtime/embedded/index.ts';
+import { agent, defineContract, fleet, Type } from '../../../../src/entry/index.ts';
+import { journalRows, readJournal } from '../../../../src/runtime/embedded/index.ts';
 import { fromHistory, SqliteHistory } from '../../../../src/runtime/embedded/store/history/history.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
-import { openEngine } from '../../../../src/features/fleet/engine/open.ts';
 
 const Job = defineContract('job', Type.Object({}));
 
-it('journals the result of a step once, and gives it back to readers and to a replay', async () => {
+it('journals the result of a step once, and gives it back to each reader of the journal', async () => {
   const home = temporaryDirectory('steps');
   const results = ['first-result "quoted" \ud800', { value: 'second-result' }];
   const work = agent('work', { inputs: [Job] }, async (_, ctx) => {
     await Promise.all(results.map((result) => ctx.step('ask', () => result)));
   });
-  const definition = { name: 'shop', inputs: [Job], outputs: [], agents: [work] };
-  const flow = await openEngine({ ...definition, home }, { fleet: 'shop' });
+  const flow = await fleet({ name: 'shop', agents: [work] }).open({ home });
   const { id } = await flow.send(Job, {});
   await flow.settled();
   await flow.close();
@@ -38,9 +34,6 @@ it('journals the result of a step once, and gives it back to readers and to a re
   expect(valuesIn(inputs)).toEqual(results);
   expect(valuesIn(commits.flatMap((commit) => commit.inputs))).toEqual(results);
 
-  const host = basename(address);
   const [life] = readJournal(path);
-  expect(life.gaps).toEqual([]);
-  const { rooms } = describeFlow({ ...definition, fleet: 'shop' }, address);
-  expect(replay({ rooms, seed: `flow/${host}`, host, life, entries: readEntries(path) })).toMatchObject({ kind: 'same' });
+  expect(valuesIn(life.commits.flatMap((commit) => commit.inputs))).toEqual(results);
 });

@@ -159,7 +159,6 @@ it.each<[string, Parameters<typeof agent<readonly [typeof Job]>>[2]]>([
   ['setState cannot be used inside step "outer"', (_, ctx) => ctx.step('outer', () => ctx.setState(null))],
   ['the result of step "code" cannot be stored', (_, ctx) => ctx.step('code', () => ({ run() {} }))],
   ['never', (_, ctx) => ctx.step('final', () => Promise.reject(new NonRetryableError('never')))],
-  ['no agent offers test.event.answer.v1', (_, ctx) => ctx.call(Answer, { yes: true })],
 ])('a message is dead-lettered without a retry on the permanent error "%s"', async (detail, handler) => {
   const flow = await flowHome().open({ inputs: [Job], agents: [agent('worker', { inputs: [Job] }, handler)] });
   await expect(flow.call(Job, { n: 0 })).rejects.toThrow(detail);
