@@ -94,15 +94,14 @@ export function fleet(options: FleetOptions): FleetDefinition {
   const plans = agents.map(({ plan }) => plan);
   const offers = distinct(plans.flatMap((plan) => plan.offers ?? []));
   const isEmitted = (contract: Contract, except: object): boolean =>
-    plans.some((one) => one !== except && includesContract(one.says, contract));
-  // Infer the fleet's inputs and outputs. An agent's `plan` lists the contracts that it receives (`takes`), that it emits
-  // (`says`), and for which it answers calls (`offers`). An input is a contract that an agent receives, unless it is offered or
-  // another agent emits it. An output is an emitted contract that no agent receives.
+    plans.some((one) => one !== except && includesContract(one.outputs, contract));
+  // Infer the fleet's inputs and outputs. An input is a contract that an agent receives, unless it is offered or another agent
+  // emits it. An output is an emitted contract that no agent receives.
   const inferredInputs = plans.flatMap((plan) =>
-    plan.takes.filter((one) => !isEmitted(one, plan) && !includesContract(offers, one)),
+    plan.inputs.filter((one) => !isEmitted(one, plan) && !includesContract(offers, one)),
   );
-  const inferredOutputs = plans.flatMap(({ says }) =>
-    says.filter((one) => !plans.some(({ takes }) => includesContract(takes, one))),
+  const inferredOutputs = plans.flatMap((plan) =>
+    plan.outputs.filter((one) => !plans.some((other) => includesContract(other.inputs, one))),
   );
   const parts = {
     name,
@@ -244,7 +243,7 @@ function findDefinitionProblems({ agents, inputs, offers, outputs, timetables, f
   for (const { name } of plans) {
     if (name.startsWith('skein-')) problems.push(`rename the agent ${name}: names that start with "skein-" are reserved`);
   }
-  const contracts = plans.flatMap(({ takes, says, actions = [] }) => [...takes, ...says, ...actions]);
+  const contracts = plans.flatMap((plan) => [...plan.inputs, ...plan.outputs, ...(plan.actions ?? [])]);
   for (const { type, hash } of distinct(plans.flatMap(({ actions = [] }) => actions))) {
     if (contracts.some((one) => one.type === type && one.hash !== hash)) {
       problems.push(`the action ${type} has two different definitions`);
@@ -252,7 +251,7 @@ function findDefinitionProblems({ agents, inputs, offers, outputs, timetables, f
   }
   for (const [i, { name, contract }] of timetables.entries()) {
     if (timetables.findIndex((one) => one.name === name) < i) problems.push(`two schedules are called ${name}: give each a name`);
-    if (!plans.some(({ takes }) => includesContract(takes, contract))) {
+    if (!plans.some((plan) => includesContract(plan.inputs, contract))) {
       problems.push(`${contract.type} is scheduled, but no agent receives it`);
     }
   }
@@ -261,7 +260,7 @@ function findDefinitionProblems({ agents, inputs, offers, outputs, timetables, f
   }
   // The built-in agents are added later, so a fleet of only joined members is not empty.
   if (plans.length + inputs.length + outputs.length === 0) return problems;
-  return [...problems, ...findPlanProblems({ agents: plans, takes: inputs, says: outputs })];
+  return [...problems, ...findPlanProblems({ agents: plans, inputs, outputs })];
 }
 
 function includesContract(contracts: readonly Contract[], { type }: Contract): boolean {

@@ -54,7 +54,7 @@ export async function openEngine(options: FlowOptions, internals: FlowInternals 
   const { fleet, restriction, backend, telemetry: metrics = new Metrics() } = internals;
   const address = hostAddress(FLOW_REALM, name);
   const description = describeFlow({ ...options, ...internals, wallClock: () => Date.now() }, address);
-  const { agents, takes: inputs, says: outputs } = description.plan;
+  const { agents, inputs, outputs } = description.plan;
 
   const approvals = setUpApprovals({
     name,

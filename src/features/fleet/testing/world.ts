@@ -89,7 +89,7 @@ export class World {
     const address = hostAddress(FLOW_REALM, options.name);
     this.replays = new ReplayComparison(options.strictReplay === true);
     const description = describeFlow({ ...options, ...internals, replayObserver: this.replays }, address);
-    const { agents, takes: inputs, says: outputs } = description.plan;
+    const { agents, inputs, outputs } = description.plan;
     const { restriction } = internals as HostInternals;
     const { name, onApproval, rules = [] } = options;
     const approvals = setUpApprovals({ name, address, agents, inputs, outputs, restriction, onApproval });

@@ -30,16 +30,16 @@ const [Asked, Billed] = [of('shop.event.asked.v1'), of('shop.event.billed.v1')];
 const EDITION = '2 abcd';
 const agent: FlowAgent = {
   name: 'bill',
-  takes: [Asked],
-  says: [Billed],
+  inputs: [Asked],
+  outputs: [Billed],
   order: 'key',
   kind: 'idempotent',
-  atOnce: 8,
+  concurrency: 8,
   waitingMax: 1_000,
   timeoutMs: 20_000,
   scopes: [],
   retry: { baseMs: 20, capMs: 200, triesMax: 6 },
-  next: { edition: EDITION, share: 50, costMax: 50_000 },
+  canary: { edition: EDITION, share: 50, costMax: 50_000 },
 };
 
 interface StartedAttempt {
@@ -62,7 +62,7 @@ class Shop implements Scenario {
     this.#isGood = isGood;
     const { timeline, random } = simulation;
     const network = new SimNetwork({ timeline, random: random.stream('network'), faults: () => simulation.faults });
-    const flow = { agents: [agent], takes: [Asked], says: [Billed], address: SHOP, until: null };
+    const flow = { agents: [agent], inputs: [Asked], outputs: [Billed], address: SHOP, until: null };
     const table = new Map<string, SimActivity>([['flow.bill', this.#worker()]]);
     const rooms = [(): Actor => plant(new FlowActor(flow))];
     this.#shop = new Place({ simulation, host: SHOP.slice(-12), table, rooms, bus: network.port(SHOP) });

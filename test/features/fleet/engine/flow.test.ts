@@ -366,7 +366,7 @@ describe('a fleet', () => {
         },
       },
     });
-    const edition = { agent: 'bill', edition: bill.plan.next!.edition };
+    const edition = { agent: 'bill', edition: bill.plan.canary!.edition };
     const first = await open({ agents: [bill] });
     await decideEdition(home, 'shop', edition, 'promoted', 'ann');
     await first.send(Asked, { item: 'a', n: 1 });

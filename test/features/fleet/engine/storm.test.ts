@@ -30,12 +30,12 @@ const addressOf = (host: string): string => `host:test/${host}`;
 
 const [Asked, Priced, Billed] = [of('shop.event.asked.v1'), of('shop.event.priced.v1'), of('shop.event.billed.v1')];
 
-const limits = { order: 'key', kind: 'idempotent', atOnce: 2, waitingMax: 500, timeoutMs: 20_000, scopes: [] } as const;
+const limits = { order: 'key', kind: 'idempotent', concurrency: 2, waitingMax: 500, timeoutMs: 20_000, scopes: [] } as const;
 const retry = { baseMs: 50, capMs: 2_000, triesMax: 3 };
 const AGENTS: readonly FlowAgent[] = [
-  { name: 'price', takes: [Asked], says: [Priced], ...limits, retry },
-  { name: 'guess', takes: [Asked], says: [Priced], ...limits, retry, kind: 'once' },
-  { name: 'bill', takes: [Priced], says: [Billed], ...limits, retry },
+  { name: 'price', inputs: [Asked], outputs: [Priced], ...limits, retry },
+  { name: 'guess', inputs: [Asked], outputs: [Priced], ...limits, retry, kind: 'once' },
+  { name: 'bill', inputs: [Priced], outputs: [Billed], ...limits, retry },
 ];
 
 /** Passes on what it received. */
@@ -66,7 +66,7 @@ class Shop implements Scenario {
     ]);
     const { timeline, random } = simulation;
     const network = new SimNetwork({ timeline, random: random.stream('network'), faults: () => simulation.faults });
-    const options = { agents: AGENTS, takes: [Asked], says: [Billed], address: addressOf(SHOP), until: Billed };
+    const options = { agents: AGENTS, inputs: [Asked], outputs: [Billed], address: addressOf(SHOP), until: Billed };
     const rooms = [(): Actor => plant(new FlowActor(options))];
     this.#shop = new Place({ simulation, host: SHOP, table, rooms, bus: network.port(addressOf(SHOP)) });
     this.#till = new Place({

@@ -2,8 +2,7 @@
  * Defines an agent: a handler function, the contracts of its inputs and outputs, and its limits. An acting agent is a second
  * kind, which takes part in the mesh's coordinated actions instead of handling messages.
  *
- * The options are validated and turned into a `plan`, which the flow engine reads. The plan uses older names: `takes` (inputs),
- * `says` (outputs), `atOnce` (concurrency) and `next` (canary).
+ * The options are validated and turned into a `plan`, which the flow engine reads.
  */
 import { types } from 'node:util';
 import {
@@ -300,29 +299,29 @@ function handlingAgent(name: string, options: AnyOptions, handler: AnyHandler, r
     throw new InvalidOptionError(`${owner}: "inputs" is required; list the contracts that it receives, or give it "offers"`);
   }
   const isAsync = [handler, canary?.handler].some((one) => types.isAsyncFunction(one));
-  const next = canary === undefined ? {} : { next: buildCanaryPlan(canary) };
   // Detects from the source text whether a handler may register compensations (undo steps) with `onAbort`.
   const compensates = [handler, canary?.handler].some((one) => String(one).includes('onAbort'));
   const plan: FlowAgent = {
     ...buildAgentPlan(name, inputs ?? [], options, isAsync),
-    ...next,
+    ...(canary && { canary: buildCanaryPlan(canary) }),
     ...(compensates ? { compensates } : {}),
   };
   const problem = findInvalidKeyOption(plan);
   if (problem !== null) throw new InvalidOptionError(`${owner}: ${problem}`);
   const initialState = encodeValue(options.state ?? null, `the initial state of ${owner}`);
   const run = (payload: AgentPayload, io: RunIo, flow?: FlowServices): Promise<RunOutcome> => {
-    const chosen = canary !== undefined && payload.edition === plan.next?.edition ? canary.handler : handler;
+    const chosen = canary !== undefined && payload.edition === plan.canary?.edition ? canary.handler : handler;
     return runHandler({ plan, handler: chosen, initialState }, payload, io, flow);
   };
-  const lists = { inputs: [...(inputs ?? [])], outputs: plan.says, offers: plan.offers ?? [] };
+  const lists = { inputs: [...(inputs ?? [])], outputs: plan.outputs, offers: plan.offers ?? [] };
   const handlers = canary === undefined ? [handler] : [handler, canary.handler];
   return { ...lists, isIdempotent: options.idempotent === true, handlers, plan, run: run as Agent['run'] };
 }
 
 /** Why the agent's `perKey` or `debounce` does not fit its contracts, or null. */
-function findInvalidKeyOption({ takes, order, kind, perKey, debounce }: FlowAgent): string | null {
-  const unordered = debounce === undefined || order === 'all' ? undefined : takes.find(({ orderingKey }) => orderingKey === null);
+function findInvalidKeyOption({ inputs, order, kind, perKey, debounce }: FlowAgent): string | null {
+  const unordered =
+    debounce === undefined || order === 'all' ? undefined : inputs.find(({ orderingKey }) => orderingKey === null);
   if (unordered !== undefined) return `"debounce" needs a key: give ${unordered.type} an orderingKey, or the agent order: 'all'`;
   if (perKey === undefined) return null;
   const { key, concurrency, rateLimit, budget } = perKey;
@@ -333,7 +332,7 @@ function findInvalidKeyOption({ takes, order, kind, perKey, debounce }: FlowAgen
     return '"perKey.budget" needs a handler that can be suspended, which an at-most-once one cannot';
   }
   if (key === undefined) return null;
-  const keyless = takes.find(({ schema }) => {
+  const keyless = inputs.find(({ schema }) => {
     const { properties } = schema as { readonly properties?: object };
     return properties !== undefined && !Object.hasOwn(properties, key);
   });
@@ -361,12 +360,12 @@ function buildAgentPlan(name: string, inputs: Contracts, options: AnyOptions, is
   } = options;
   return {
     name,
-    takes: [...new Set([...inputs, ...offers])],
-    says: [...(options.outputs ?? [])],
+    inputs: [...new Set([...inputs, ...offers])],
+    outputs: [...(options.outputs ?? [])],
     offers: [...offers],
     order,
     kind: options.atMostOnce === true ? 'once' : 'idempotent',
-    atOnce: options.concurrency ?? (isAsync ? ASYNC_CONCURRENCY : SYNC_CONCURRENCY),
+    concurrency: options.concurrency ?? (isAsync ? ASYNC_CONCURRENCY : SYNC_CONCURRENCY),
     waitingMax: Math.min(waitingMax, Number.MAX_SAFE_INTEGER),
     timeoutMs: timeLimit(timeoutMs),
     retry: retryPolicy(RETRY, options.maxAttempts, options.backoff),

@@ -114,10 +114,10 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
   const { name, inputs, outputs, slo, budget, keepOutputs, keepResultsMs, fleet, extendContext, onOutput, onEvent } = options;
   const owner = `flow ${name}`;
   const agents = planAgents(options);
-  const plan: FlowPlan = { agents: agents.map((one) => one.plan), takes: [...inputs], says: [...outputs] };
+  const plan: FlowPlan = { agents: agents.map((one) => one.plan), inputs: [...inputs], outputs: [...outputs] };
   lintHandlers(options.agents);
 
-  const allContracts = [...plan.takes, ...plan.says, ...plan.agents.flatMap((one) => [...one.takes, ...one.says])];
+  const allContracts = [...plan.inputs, ...plan.outputs, ...plan.agents.flatMap((one) => [...one.inputs, ...one.outputs])];
   warnOfTtlMax(allContracts);
   const replayRules = {
     isStrict: options.strictReplay === true,
@@ -154,7 +154,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
   return {
     plan,
     rooms: [() => new FlowActor(actorOptions)],
-    atOnce: Object.fromEntries(plan.agents.map((one) => [`flow.${one.name}`, one.atOnce])),
+    atOnce: Object.fromEntries(plan.agents.map((one) => [`flow.${one.name}`, one.concurrency])),
     connect(port, holds) {
       hasLoaded = false;
       const activities: FlowActivities = new FlowActivities(agents, port, {
@@ -252,16 +252,16 @@ function fairShare(demands: readonly number[], total: number): number {
  */
 function planAgents({ fleet, agents, systemOutputs = [] }: FlowDefinition & FlowInternals): PlannedAgent[] {
   const share = fairShare(
-    agents.map(({ plan }) => plan.atOnce),
+    agents.map(({ plan }) => plan.concurrency),
     IN_FLIGHT_MAX - OUTPUT_CONCURRENCY,
   );
   const planned = agents.map(({ plan, run }) => {
-    const says = isSystemAgent(plan.name) ? plan.says : [...plan.says, ...systemOutputs];
+    const outputs = isSystemAgent(plan.name) ? plan.outputs : [...plan.outputs, ...systemOutputs];
     // Give each agent a halt scope of its own, so that halting `agent:<flow>/<agent>` stops it in this flow only. Skip that if
     // the name is not a valid scope, or the agent already has `SCOPES_MAX` scopes.
     const ownScope = `agent/${fleet}:${plan.name}`;
     const scopes = isHaltScope(ownScope) && plan.scopes.length < SCOPES_MAX ? [ownScope, ...plan.scopes] : plan.scopes;
-    return { plan: { ...plan, says, scopes, atOnce: Math.min(plan.atOnce, share) }, run };
+    return { plan: { ...plan, outputs, scopes, concurrency: Math.min(plan.concurrency, share) }, run };
   });
   // The handler is empty, because it only serves to pass the policy gate. Once it has been allowed to run for an output, the
   // actor publishes that output.

@@ -44,7 +44,7 @@ export interface FuzzFinding {
 
 const anAgent = is.rule('an agent from agent()', (value) => {
   const { plan, run } = (value ?? {}) as Partial<Agent>;
-  return typeof run === 'function' && Array.isArray(plan?.takes) && plan.takes.every(isContract);
+  return typeof run === 'function' && Array.isArray(plan?.inputs) && plan.inputs.every(isContract);
 });
 const aSeed = is.rule('a string', (value) => typeof value === 'string' || typeof value === 'number');
 
@@ -64,7 +64,7 @@ export async function fuzzAgent(agent: Agent, options: { readonly seed: string; 
 
   const { seed, messages } = options;
   const random = seededRandom(`${seed}/${agent.plan.name}`);
-  const samples = agent.plan.takes.map(
+  const samples = agent.plan.inputs.map(
     (contract) => [contract, sampleDocuments(contract.schema, SAMPLES).filter(contract.check) as readonly Json[]] as const,
   );
   const usableSamples = samples.filter(([, documents]) => documents.length > 0);

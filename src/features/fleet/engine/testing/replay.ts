@@ -133,7 +133,7 @@ export async function replayWith(
 
     const { agent, payload, idempotencyKey, said: recorded } = completion;
     const { plan, run } = agentsByName.get(agent)!;
-    const version = useCanary && plan.next !== undefined ? { edition: plan.next.edition } : {};
+    const version = useCanary && plan.canary !== undefined ? { edition: plan.canary.edition } : {};
     const blobs = offlineBlobs(files);
     const replayed = await run(
       { ...payload, ...version },
