@@ -121,7 +121,7 @@ async function backlogMessageParts(row: BacklogRow, { agents }: FleetDefinition)
       : ({ state: 'failed', isComplete: true, error: { kind: 'failed', message: await row.error() } } as const)),
   };
   const parts = agents
-    .filter(({ plan }) => includesType(plan.takes))
+    .filter(({ plan }) => includesType(plan.inputs))
     .map(({ plan }) => ({ ...common, agent: plan.name, isOffered: includesType(plan.offers) }));
   return parts.length > 0 ? parts : [{ ...common, agent: '', isOffered: true }];
 }

@@ -8,9 +8,8 @@ import type { FleetDefinition } from '../types.ts';
  * kinds of contract: *inputs*, *offers* (requests that return a result) and *actions* (coordinated actions of the mesh).
  */
 export function describeFleetApi({ name, agents, inputs, offers, outputs }: FleetDefinition): AsyncApi {
-  // An agent's `plan` lists the contracts that it handles (`takes`) and emits (`says`).
   const registry = new ContractRegistry();
-  for (const { plan } of agents) for (const contract of [...plan.takes, ...plan.says]) registry.add(contract);
+  for (const { plan } of agents) for (const contract of [...plan.inputs, ...plan.outputs]) registry.add(contract);
   const actions = agents.flatMap(({ plan }) => plan.actions ?? []);
   for (const contract of actions) registry.add(contract);
   const busDocument = buildAsyncApi(registry, { title: name, version: '1' });

@@ -76,7 +76,7 @@ export function resolveFlagValue(flag: FeatureFlag, setting: FlagSetting | undef
 }
 
 /** The default key for a rollout, as JSON text: the message's ordering key, or else its correlation id. */
-export function defaultRolloutKey({ message }: Pick<AgentContext, 'message'>, { takes }: FlowAgent): string {
-  const contract = takes.find(({ type }) => type === message.type);
+export function defaultRolloutKey({ message }: Pick<AgentContext, 'message'>, { inputs }: FlowAgent): string {
+  const contract = inputs.find(({ type }) => type === message.type);
   return (contract && readOrderingKey(contract, message.data)) ?? JSON.stringify(message.correlation);
 }

@@ -20,21 +20,21 @@ export async function alignCanaries(node: ClusterNode, link: PartitionLink, agen
 }
 
 /**
- * Runs one round. An agent's `next` is its canary, and a `release` is one partition's state of that canary. Without a verdict,
+ * Runs one round. A `release` is one partition's state of a canary. Without a verdict,
  * partitions with too small a share are advanced. A partition that does not answer is updated in a later round.
  */
 async function align(node: ClusterNode, link: PartitionLink, agents: readonly FlowAgent[]): Promise<void> {
   const statuses = await Promise.all(link.all.map((one) => link.request(one, { op: 'status' }).catch(() => null)));
   if (statuses[0] === null) return; // skip the round, since the first partition may have an operator's decision
-  for (const { name: agent, next } of agents) {
-    if (next === undefined) continue;
-    const { edition } = next;
+  for (const { name: agent, canary } of agents) {
+    if (canary === undefined) continue;
+    const { edition } = canary;
     const releases = statuses.map(
       (status) => status?.agents.find(({ name, release }) => name === agent && release?.edition === edition)?.release ?? null,
     );
-    const verdict = fleetVerdict(next, releases);
+    const verdict = fleetVerdict(canary, releases);
     if (verdict === null) {
-      const step = fleetStep(next, releases);
+      const step = fleetStep(canary, releases);
       const advances = releases.flatMap((release, one) =>
         step === null || release === null || release.share >= step.share
           ? []

@@ -1,5 +1,5 @@
 /**
- * Shares each agent's concurrency limit (`atOnce`) among the partitions that one cluster node owns, and applies the agent's
+ * Shares each agent's concurrency limit among the partitions that one cluster node owns, and applies the agent's
  * cluster-wide rate limit. A *slot* is the right to run one attempt of a handler, and a *rate token* is the right to start one.
  *
  * A partition calls `take` for each attempt that it wants to start, and then calls `settle` to end its round of requests. If it
@@ -93,7 +93,7 @@ class AgentLimits {
     // The partition is reusing a slot if one of its attempts has just ended, and its time slice has not run out.
     const isReusing = running < usage.running && !needsRate && now - usage.turnAt < SLICE_MS;
     this.#setRunning(usage, running);
-    const isAvailable = this.#running < this.#agent.atOnce && (!needsRate || this.#rateTokens > 0);
+    const isAvailable = this.#running < this.#agent.concurrency && (!needsRate || this.#rateTokens > 0);
     const next = this.#nextWaiting();
     const priorityLead = next === undefined ? 0 : usage.priority - next.priority;
     // A free slot is granted by comparing this partition's priority with that of the next waiting one:
@@ -123,7 +123,7 @@ class AgentLimits {
 
   /** Gives the turn to the next waiting partition if a slot is free. If all of them lack a rate token, requests more tokens. */
   #wakeNext(): void {
-    if (this.#turn !== null || this.#waiting.size === 0 || this.#running >= this.#agent.atOnce) return;
+    if (this.#turn !== null || this.#waiting.size === 0 || this.#running >= this.#agent.concurrency) return;
     this.#turn = this.#nextWaiting() ?? null;
     this.#turn?.wake();
     if (this.#turn !== null || this.#isAskingForRate) return;

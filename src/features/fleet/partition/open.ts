@@ -46,9 +46,9 @@ export interface OpenPartition {
   close(): Promise<void>;
 }
 
-/** The agents of a composed fleet, with its input contracts (`takes`) and output contracts (`says`). */
+/** The agents of a composed fleet, with its input and output contracts. */
 export function toFlowPlan({ options }: ComposedFleet): FlowPlan {
-  return { agents: options.agents.map(({ plan }) => plan), takes: options.inputs ?? [], says: options.outputs ?? [] };
+  return { agents: options.agents.map(({ plan }) => plan), inputs: options.inputs ?? [], outputs: options.outputs ?? [] };
 }
 
 export async function openPartition(setup: OpenPartitionOptions): Promise<OpenPartition> {
@@ -60,7 +60,7 @@ export async function openPartition(setup: OpenPartitionOptions): Promise<OpenPa
   const composed = setup.compose(stopping.signal);
   const { options, internals } = composed;
   const plan = toFlowPlan(composed);
-  const fleetHost = new FleetHost(fleet, plan.says, stopping);
+  const fleetHost = new FleetHost(fleet, plan.outputs, stopping);
   const server = Promise.withResolvers<PartitionServer>();
   const host = fleetHost.flow.then((flow) => flow.host);
   const { blobs } = setup.internals.backend;

@@ -102,7 +102,7 @@ export class FleetRouter {
     this.#sender = new Sender(link, layout, plan.agents, claim);
     this.#prioritySender = new Sender(link, layout, plan.agents, claim);
     this.#layout = layout;
-    this.log = this.#outputLog(plan.says.map(({ type }) => type));
+    this.log = this.#outputLog(plan.outputs.map(({ type }) => type));
     const methods: Record<keyof RoutedMethods, unknown> = {
       ...messageMethods(this.access, (file) => openSigner(file, home ?? null)),
       send: (contract: Contract, data: unknown, options?: string | SendOptions) => this.#send(contract, data, options, false),

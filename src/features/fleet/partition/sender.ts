@@ -90,7 +90,7 @@ export class Sender {
     this.#claim = claim;
     const rank = ({ name, order }: FlowAgent): number => (layout.placed.has(name) ? 0 : order === 'all' ? 1 : 2);
     for (const agent of agents.toSorted((a, b) => rank(a) - rank(b))) {
-      for (const { type } of agent.takes) this.#receivers.set(type, [...(this.#receivers.get(type) ?? []), agent]);
+      for (const { type } of agent.inputs) this.#receivers.set(type, [...(this.#receivers.get(type) ?? []), agent]);
     }
   }
 

@@ -122,8 +122,8 @@ export async function startPartitions(
   });
   const calls = new FleetCalls((type) => tables.findOfferer(type), services.connect);
   const flags = clusterFlags(node, link);
-  // An agent's `plan.next` is its canary. `alignCanaries` keeps a canary's share and verdict the same in all partitions.
-  const canaries = definition.agents.flatMap((one) => (one.plan.next === undefined ? [] : [one.plan]));
+  // `alignCanaries` keeps a canary's share and verdict the same in all partitions.
+  const canaries = definition.agents.flatMap((one) => (one.plan.canary === undefined ? [] : [one.plan]));
   if (canaries.length > 0) void (await import('./canaries.ts')).alignCanaries(node, link, canaries);
   // What the fleet needs to know to compare the bids of shard agents: the state of incidents and entities, and each
   // partition's load.

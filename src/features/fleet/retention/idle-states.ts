@@ -78,8 +78,8 @@ function* ownersOfEnvelope(write: StoredWrite, agents: readonly FlowAgent[]): Ge
   const { type, correlation } = envelope;
   const data = envelope.data as Json;
   const original = write.table === DEAD_TABLE ? parseRecordValue(DEAD_TABLE, write.value).resume?.message : undefined;
-  for (const { name, takes } of agents) {
-    for (const contract of takes.filter((one) => one.type === type)) {
+  for (const { name, inputs } of agents) {
+    for (const contract of inputs.filter((one) => one.type === type)) {
       const { user } = withUser({ data, correlation, ...userFromSession(envelope) }, contract);
       const lane = readLane(contract, data, user, original ?? envelope.id);
       if (lane !== undefined) yield `${name}/${lane}`;

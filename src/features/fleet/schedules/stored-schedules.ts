@@ -139,7 +139,7 @@ export function schedulableContracts(fleet: {
 }): Contract[] {
   const { agents, inputs, offers } = fleet;
   const excluded = agents.flatMap(({ plan }) =>
-    plan.isShard === true || plan.placement?.['region'] !== undefined ? plan.takes : [],
+    plan.isShard === true || plan.placement?.['region'] !== undefined ? plan.inputs : [],
   );
   return [...inputs, ...offers].filter(({ type, risk }) => risk !== 'gated' && !excluded.some((other) => other.type === type));
 }

@@ -45,7 +45,7 @@ export function collectBids(shards: readonly ShardAgent[], request: BidRequest, 
   const paused: Record<string, string> = {};
   const declined: Record<string, string> = {};
   const offers = shards.flatMap((shard) => {
-    const { name, atOnce } = shard.plan;
+    const { name, concurrency } = shard.plan;
     const { kind, scope } = shard.terms;
     const { open = 0, failureRate = 0, isBreakerOpen = false, pause = null } = conditions.get(name) ?? {};
     const usd = evaluateBid(shard, request);
@@ -54,12 +54,12 @@ export function collectBids(shards: readonly ShardAgent[], request: BidRequest, 
     } else if (pause !== null) {
       paused[name] = pause;
     } else {
-      // The shard is full once its queued and running messages (`open`) reach its concurrency (`atOnce`).
-      const tier = open >= atOnce || isBreakerOpen ? 2 : Number(kind === 'replica');
+      // The shard is full once its queued and running messages (`open`) reach its concurrency.
+      const tier = open >= concurrency || isBreakerOpen ? 2 : Number(kind === 'replica');
       const labels = kind === 'swat' ? { ...scope, incident: readLabel(data, 'incident')! } : scope;
       // Tier 0 is available, 1 is a standby, and 2 is full or failing. Among full shards the price is ignored, so the shortest
       // queue wins.
-      return { address: name, scope: labels, usd, tier, price: tier === 2 ? 0 : usd, load: open / atOnce + failureRate };
+      return { address: name, scope: labels, usd, tier, price: tier === 2 ? 0 : usd, load: open / concurrency + failureRate };
     }
     return [];
   });

@@ -94,7 +94,7 @@ export function shard(
   // `withInstance` adds `ctx.instance` to the context of a plain agent.
   type Plain = Handler<Contracts, unknown, Contracts, Contracts>;
   const base = agent(name, { ...others, ...placed }, handler as Plain, release as AgentRelease<Plain> | undefined);
-  const scaling = instances && defineScaling(name, base.plan.atOnce, instances);
+  const scaling = instances && defineScaling(name, base.plan.concurrency, instances);
   const { min = 1, max = 1 } = instances ?? {};
   // `terms` holds the options for bidding. `shard` holds the functions that `fleet()` calls to set up bidding, such as `broker`,
   // which creates the agent that awards requests.
@@ -103,7 +103,7 @@ export function shard(
     plan: {
       ...base.plan,
       isShard: true,
-      atOnce: base.plan.atOnce * max,
+      concurrency: base.plan.concurrency * max,
       profile: {
         kind,
         scope: { ...scope },

@@ -206,7 +206,7 @@ export async function askOwnNode<Name extends keyof NodeTasks>(
 export function userFields({ agents }: Pick<FleetDefinition, 'agents'>): Record<string, string> {
   return Object.fromEntries(
     agents
-      .flatMap(({ plan }) => [...plan.takes, ...plan.says])
+      .flatMap(({ plan }) => [...plan.inputs, ...plan.outputs])
       .flatMap(({ type, user }) => (user === undefined ? [] : [[type, user]])),
   );
 }

@@ -15,7 +15,7 @@ export function encryptedFields(fleet: {
     ...fleet.inputs,
     ...fleet.offers,
     ...fleet.outputs,
-    ...fleet.agents.flatMap(({ plan }) => [...plan.takes, ...plan.says]),
+    ...fleet.agents.flatMap(({ plan }) => [...plan.inputs, ...plan.outputs]),
   ];
   return [...new Set(contracts.flatMap(({ encrypted }) => encrypted ?? []))];
 }

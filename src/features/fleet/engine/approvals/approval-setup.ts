@@ -30,11 +30,10 @@ export type { ApprovalRequest };
 
 const SIGNATURES_KEPT = 1000;
 
-/** The contracts of an agent: `takes` are its inputs and `says` its outputs. */
 interface AgentContracts {
   readonly name: string;
-  readonly takes: readonly Contract[];
-  readonly says: readonly Contract[];
+  readonly inputs: readonly Contract[];
+  readonly outputs: readonly Contract[];
   readonly offers?: readonly Contract[];
   readonly actions?: readonly Contract[];
   readonly profile?: { readonly trust?: number };
@@ -218,35 +217,38 @@ function loadOwnPolicy({ name, restriction }: ApprovalOptions, vocabulary: Vocab
  * Describes the flow's messages, with their possible senders and receivers, and its handlers. The program's own policy is
  * validated against this. `names.outside` is the principal for everything outside the flow, and for Skein's built-in agents.
  */
-function buildVocabulary({ agents: all, inputs, outputs }: ApprovalOptions, names: PolicyNames): Vocabulary {
+function buildVocabulary(
+  { agents: all, inputs: flowInputs, outputs: flowOutputs }: ApprovalOptions,
+  names: PolicyNames,
+): Vocabulary {
   const agents = all
     .filter(({ name }) => names.agent(name) !== names.outside)
-    .map(({ name, takes, says, offers = [], actions = [] }) => ({
+    .map(({ name, inputs, outputs, offers = [], actions = [] }) => ({
       name,
       who: names.agent(name),
-      takes: [...takes, ...offers, ...actions],
-      says,
+      inputs: [...inputs, ...offers, ...actions],
+      outputs,
       offers,
     }));
   const offered = agents.flatMap(({ offers }) => offers);
-  const tools = all.flatMap(({ takes }) => takes.filter(({ type }) => type === TOOL_TYPE));
+  const tools = all.flatMap(({ inputs }) => inputs.filter(({ type }) => type === TOOL_TYPE));
   // Any agent, and the program itself, can call a contract that is offered.
-  const parties = [...agents, { who: names.outside, takes: [...outputs, ...tools], says: inputs }].map(
-    ({ who, takes, says }) => ({
+  const parties = [...agents, { who: names.outside, inputs: [...flowOutputs, ...tools], outputs: flowInputs }].map(
+    ({ who, inputs, outputs }) => ({
       who,
-      takes,
-      says: [...says, ...offered, ...tools],
+      inputs,
+      outputs: [...outputs, ...offered, ...tools],
     }),
   );
-  const contracts = new Map(parties.flatMap(({ takes, says }) => [...takes, ...says]).map((one) => [one.type, one]));
-  const principalsWith = (side: 'takes' | 'says', type: string): string[] =>
+  const contracts = new Map(parties.flatMap(({ inputs, outputs }) => [...inputs, ...outputs]).map((one) => [one.type, one]));
+  const principalsWith = (side: 'inputs' | 'outputs', type: string): string[] =>
     parties.filter((one) => one[side].some((contract) => contract.type === type)).map(({ who }) => who);
   return {
     messages: [...contracts].map(([type, contract]) => {
-      const senders = principalsWith('says', type);
-      return { contract, senders: senders.length > 0 ? senders : [names.outside], receivers: principalsWith('takes', type) };
+      const senders = principalsWith('outputs', type);
+      return { contract, senders: senders.length > 0 ? senders : [names.outside], receivers: principalsWith('inputs', type) };
     }),
     trust: new Map([[names.outside, 1], ...all.map(({ name, profile }) => [names.agent(name), profile?.trust ?? 1] as const)]),
-    handlers: agents.map(({ name, who, takes }) => ({ activity: `flow.${name}`, agent: who, inputs: takes })),
+    handlers: agents.map(({ name, who, inputs }) => ({ activity: `flow.${name}`, agent: who, inputs })),
   };
 }

@@ -83,8 +83,8 @@ export const anId: OptionRule = is.rule(
 );
 
 /** The contracts that may be sent to a flow, by type. */
-export function inputContracts({ takes, agents }: FlowPlan): ReadonlyMap<string, Contract> {
-  return new Map([...takes, ...agents.flatMap(({ offers = [] }) => offers)].map((one) => [one.type, one]));
+export function inputContracts({ inputs, agents }: FlowPlan): ReadonlyMap<string, Contract> {
+  return new Map([...inputs, ...agents.flatMap(({ offers = [] }) => offers)].map((one) => [one.type, one]));
 }
 
 /** Validates the arguments of `send`. */

@@ -3,7 +3,7 @@
  * its failure counts, and whether it was promoted or rolled back. The class `Canary` makes those decisions. This file chooses the
  * version that handles each item (a message at an agent), and writes the records and ledger entries.
  *
- * An agent's `next` is its canary. An item's record has `returned` once the canary has failed on it permanently and the stable
+ * An item's record has `returned` once the canary has failed on it permanently and the stable
  * version has taken over.
  */
 import type { flow } from '../../../../core/contracts/index.ts';
@@ -46,8 +46,8 @@ export class CanaryReleases {
 
   load(releases: ReadonlyMap<string, Release>, now: Millis, out: Effects): void {
     for (const { agent } of this.#queues.values()) {
-      if (agent.next === undefined) continue;
-      const canary = new Canary(agent.next, agent.slo ?? null, releases.get(agent.name) ?? null, now, this.#isPartition);
+      if (agent.canary === undefined) continue;
+      const canary = new Canary(agent.canary, agent.slo ?? null, releases.get(agent.name) ?? null, now, this.#isPartition);
       this.#canaries.set(agent.name, canary);
       out.put(RELEASE_TABLE, agent.name, canary.release);
     }

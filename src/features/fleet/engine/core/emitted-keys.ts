@@ -45,7 +45,7 @@ export class EmittedKeys {
   #mayHaveKeys = false;
 
   constructor(work: Lifecycle, emitters: readonly FlowAgent[]) {
-    const emitted = emitters.flatMap(({ name, says }) => (isSystemAgent(name) ? [] : says));
+    const emitted = emitters.flatMap(({ name, outputs }) => (isSystemAgent(name) ? [] : outputs));
     const keyed = emitted.filter(({ idempotency, risk }) => idempotency !== 'id' && risk !== 'gated');
     this.#work = work;
     this.#contracts = new Map(keyed.map((contract) => [contract.type, contract]));

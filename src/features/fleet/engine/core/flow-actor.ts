@@ -502,12 +502,12 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
    */
   #acceptMessage(envelope: Envelope, context: Context, out: ColdEffects): void {
     const work = this.#work;
-    const { address, takes } = this.#options;
+    const { address, inputs } = this.#options;
     const { id, time, correlation, causation, approvals, subject } = envelope;
     const isWrapped = envelope.type === flow.TakeIntent.type || envelope.type === flow.TakeAnyIntent.type;
     const { type, data } = isWrapped ? (envelope.data as flow.Take) : envelope;
     const isFromFlowActor = envelope.source.startsWith(`${address}/${FLOW_ACTOR}`);
-    const contract = takes.some((one) => one.type === type) || work.offerers.has(type) ? work.contracts.get(type) : undefined;
+    const contract = inputs.some((one) => one.type === type) || work.offerers.has(type) ? work.contracts.get(type) : undefined;
 
     // Index the message under its user now, because the journal keeps an input even if it is rejected below.
     const { user } = withUser({ data: data as Json, correlation }, contract ?? {});

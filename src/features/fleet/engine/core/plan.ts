@@ -1,9 +1,6 @@
 /**
  * The plan of a flow: its agents as plain data, with their contracts and limits, and the validation of how they are wired
  * together. The handlers are not part of the plan. They run as activities.
- *
- * Throughout, `takes` are input contracts and `says` are output contracts. An agent's `offers` are the contracts that it can be
- * called with.
  */
 import type { Contract } from '../../../../core/protocol/index.ts';
 import type { RetryPolicy } from '../../../../core/structures/index.ts';
@@ -21,13 +18,13 @@ export const BROKER_AGENT = 'skein-shards';
 /** The system agent of the schedules that are set at run time. It emits only the flow's own inputs. */
 export const SCHEDULES_AGENT = 'skein-stored-schedules';
 
-/** The contracts and limits of one agent. `atOnce` is its concurrency. */
+/** The contracts and limits of one agent. */
 export interface FlowAgent {
   /** Lower-case letters, digits and hyphens, such as `price-watch`. */
   readonly name: string;
   /** Its inputs and its offers. */
-  readonly takes: readonly Contract[];
-  readonly says: readonly Contract[];
+  readonly inputs: readonly Contract[];
+  readonly outputs: readonly Contract[];
   /** The contracts that it can be called with. */
   readonly offers?: readonly Contract[];
   /** The contracts of the actions that the agent performs as a member of a mesh. Such an agent needs no inputs. */
@@ -53,7 +50,7 @@ export interface FlowAgent {
     /** `command` is the contract type with which an operator adds or retires one. */
     readonly instances?: { readonly min: number; readonly max: number; readonly command: string };
   };
-  /** Set for a shard whose number of instances changes. `atOnce` is then the concurrency of the most that it may have. */
+  /** Set for a shard whose number of instances changes. `concurrency` is then that of the most that it may have. */
   readonly instances?: InstancePlan;
   /**
    * Only for system agents, to keep a request in its region. For each contract type, it lists the regions that a request can be
@@ -71,7 +68,7 @@ export interface FlowAgent {
   readonly order: 'key' | 'all';
   /** `once` means at most once: an attempt that may have had an effect is not retried, and its message becomes a dead letter. */
   readonly kind: 'idempotent' | 'once';
-  readonly atOnce: number;
+  readonly concurrency: number;
   /** The capacity of its queue. */
   readonly waitingMax: number;
   readonly timeoutMs: number;
@@ -85,8 +82,8 @@ export interface FlowAgent {
   readonly scopes: readonly string[];
   /** Its p95 latency target, in milliseconds. */
   readonly slo?: number;
-  /** Its canary: a new version of the handler that runs beside the stable one. */
-  readonly next?: CanaryPlan;
+  /** A new version of the handler that runs beside the stable one. */
+  readonly canary?: CanaryPlan;
 }
 
 /** Who may answer for a member that is a person: the holders of the role, or only those of them in `people`. */
@@ -142,9 +139,9 @@ export interface CanaryPlan {
 export interface FlowPlan {
   readonly agents: readonly FlowAgent[];
   /** The contracts of the flow's inputs. */
-  readonly takes: readonly Contract[];
+  readonly inputs: readonly Contract[];
   /** The contracts of the flow's outputs. */
-  readonly says: readonly Contract[];
+  readonly outputs: readonly Contract[];
 }
 
 export const AGENTS_MAX = 64; // keeps the graph readable and bounds the number of metrics
@@ -165,8 +162,8 @@ export function offerersByType(agents: readonly FlowAgent[]): ReadonlyMap<string
 }
 
 /** The contract types that the agent receives without being addressed by name. */
-export function receivedTypes({ takes, offers = [], isShard }: FlowAgent): ReadonlySet<string> {
-  const types = new Set(takes.map(({ type }) => type));
+export function receivedTypes({ inputs, offers = [], isShard }: FlowAgent): ReadonlySet<string> {
+  const types = new Set(inputs.map(({ type }) => type));
   if (isShard === true) for (const { type } of offers) types.delete(type);
   return types;
 }
@@ -184,16 +181,16 @@ export function findAmbiguity(type: string, offerers: readonly string[] = []): s
 export const ADDRESSED_PREFIX = 'to:';
 
 /** Validates the agents and their wiring. Returns a message for each problem. */
-export function findPlanProblems({ agents, takes, says }: FlowPlan): readonly string[] {
+export function findPlanProblems({ agents, inputs: flowInputs, outputs: flowOutputs }: FlowPlan): readonly string[] {
   const problems: string[] = [];
   const count = agents.filter(({ name }) => !isSystemAgent(name)).length;
   if (agents.length === 0 || count > AGENTS_MAX) problems.push(`a flow must have 1 to ${AGENTS_MAX} agents, not ${count}`);
 
   const offerers = offerersByType(agents);
   const names = new Set<string>();
-  for (const { name, takes: inputs, next, actions, order } of agents) {
-    if (next !== undefined && !(Number.isInteger(next.share) && next.share >= 1 && next.share <= 50)) {
-      problems.push(`the canary share of ${name} is ${next.share}: it must be a whole percentage from 1 to 50`);
+  for (const { name, inputs, canary, actions, order } of agents) {
+    if (canary !== undefined && !(Number.isInteger(canary.share) && canary.share >= 1 && canary.share <= 50)) {
+      problems.push(`the canary share of ${name} is ${canary.share}: it must be a whole percentage from 1 to 50`);
     }
     if (!NAME.test(name) || name === WHOLE) {
       problems.push(
@@ -211,13 +208,13 @@ export function findPlanProblems({ agents, takes, says }: FlowPlan): readonly st
   }
 
   // The outside world emits the flow's inputs and receives its outputs.
-  const wired = agents.map((agent) => (agent.name === SCHEDULES_AGENT ? { ...agent, says: [] } : agent));
-  const parties = [{ name: 'the flow', takes: says, says: takes }, ...wired];
-  const partiesWith = (side: 'takes' | 'says', type: string): string =>
+  const wired = agents.map((agent) => (agent.name === SCHEDULES_AGENT ? { ...agent, outputs: [] } : agent));
+  const parties = [{ name: 'the flow', inputs: flowOutputs, outputs: flowInputs }, ...wired];
+  const partiesWith = (side: 'inputs' | 'outputs', type: string): string =>
     parties.flatMap((each) => (each[side].some((one) => one.type === type) ? [each.name] : [])).join(', ');
 
   const known = new Map<string, Contract>();
-  for (const contract of parties.flatMap((each) => [...each.takes, ...each.says])) {
+  for (const contract of parties.flatMap((each) => [...each.inputs, ...each.outputs])) {
     const { type, hash } = contract;
     const first = known.get(type);
     if (first === undefined) {
@@ -228,8 +225,8 @@ export function findPlanProblems({ agents, takes, says }: FlowPlan): readonly st
   }
 
   for (const type of known.keys()) {
-    const producers = partiesWith('says', type);
-    const receivers = partiesWith('takes', type);
+    const producers = partiesWith('outputs', type);
+    const receivers = partiesWith('inputs', type);
     const isFlowInput = producers === 'the flow';
     if (receivers === '') {
       problems.push(
@@ -237,7 +234,7 @@ export function findPlanProblems({ agents, takes, says }: FlowPlan): readonly st
       );
     }
     // A contract needs no producer if it is only called (offered, and not an output), or if a system agent receives it.
-    if (producers === '' && !(offerers.has(type) && !says.some((one) => one.type === type)) && !isSystemAgent(receivers)) {
+    if (producers === '' && !(offerers.has(type) && !flowOutputs.some((one) => one.type === type)) && !isSystemAgent(receivers)) {
       problems.push(
         `${type} is ${receivers === 'the flow' ? 'an output of the flow' : `an input of ${receivers}`}, but no agent emits it`,
       );
@@ -260,9 +257,9 @@ export function consumersByAgent(
   agents: readonly FlowAgent[],
 ): ReadonlyMap<string, { cyclic: Set<string>; downstream: string[] }> {
   const direct = new Map(
-    agents.map(({ name, says }) => {
-      const types = new Set(says.map(({ type }) => type));
-      return [name, agents.filter(({ takes }) => takes.some(({ type }) => types.has(type))).map((one) => one.name)];
+    agents.map(({ name, outputs }) => {
+      const types = new Set(outputs.map(({ type }) => type));
+      return [name, agents.filter(({ inputs }) => inputs.some(({ type }) => types.has(type))).map((one) => one.name)];
     }),
   );
   const reached = new Map(agents.map(({ name }) => [name, new Set([name])]));
@@ -292,5 +289,5 @@ export const WHOLE = 'flow';
 
 /** Whether any contract of the flow has a `user` field. */
 export function namesUsers({ agents }: FlowPlan): boolean {
-  return agents.some(({ takes, says }) => [...takes, ...says].some(({ user }) => user !== undefined));
+  return agents.some(({ inputs, outputs }) => [...inputs, ...outputs].some(({ user }) => user !== undefined));
 }

@@ -83,7 +83,7 @@ export class MessageRouter {
       item.record.view = { time: message.time, ...item.record.view, name: options.name, checksum: inputKey!.split(' ')[1]! };
       indexName(item, out);
     }
-    if (only !== undefined || !this.#work.options.says.some(({ type }) => type === message.type)) return;
+    if (only !== undefined || !this.#work.options.outputs.some(({ type }) => type === message.type)) return;
     if (route.isHeld === true || isHeld(message)) this.#work.enqueueNew(OUTPUT_AGENT, message, context.now, out);
     else this.#work.publish(message, out);
   }

@@ -7,7 +7,7 @@
  *               ▲ └─▶ suspended (sleep, signal, call or approval): keeps its ordering key, holds no slot
  *               └───────┘
  *
- * - `lines` are the agents' queues. An item's lane is its ordering key. `takes` and `says` are input and output contracts.
+ * - `lines` are the agents' queues. An item's lane is its ordering key.
  * - In a cluster, a stand-in is a local item that waits for the result of an item in the partition `record.remote`.
  */
 import { assert, type Id, type Json, type Millis, HighChurnMap, sha256Hex } from '../../../../core/kernel/index.ts';
@@ -128,7 +128,7 @@ export class Workload implements Lifecycle {
   constructor(options: FlowActorOptions) {
     const { agents } = options;
     this.options = options;
-    const used = agents.flatMap(({ takes, says }) => [...takes, ...says]);
+    const used = agents.flatMap(({ inputs, outputs }) => [...inputs, ...outputs]);
     this.contracts = new Map(used.map((one) => [one.type, carryingBlobs(one)]));
     this.hasUsers = namesUsers(options);
     this.lines = new Map(agents.map((agent) => [agent.name, new AgentQueue(agent, options.partition?.limits)]));

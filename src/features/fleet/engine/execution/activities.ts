@@ -150,7 +150,9 @@ export class FlowActivities {
   constructor(agents: readonly PlannedAgent[], port: FlowPort, hooks: Hooks) {
     const offered = new Map(agents.flatMap(({ plan }) => plan.offers ?? []).map((one) => [one.type, one]));
     const offerers = offerersByType(agents.map(({ plan }) => plan));
-    const hasEncrypted = agents.some(({ plan }) => [...plan.takes, ...plan.says].some((one) => (one.encrypted?.length ?? 0) > 0));
+    const hasEncrypted = agents.some(({ plan }) =>
+      [...plan.inputs, ...plan.outputs].some((one) => (one.encrypted?.length ?? 0) > 0),
+    );
 
     const services = (plan: FlowAgent): SharedServices => ({
       now: () => port.now(),

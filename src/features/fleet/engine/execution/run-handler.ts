@@ -2,7 +2,7 @@
  * Runs a handler once: loads its input and state, builds its context (`ctx`), and turns what it did into the activity's outcome.
  *
  * `Execution` replays the stored steps and suspends the run when the handler can only wait. `Operations` implements steps, waits
- * and calls, and `Publisher` implements streaming. `says` and `said` are the output contracts and the emitted messages.
+ * and calls, and `Publisher` implements streaming. `said` are the emitted messages.
  *
  * Some runs are special:
  * - `flow` is undefined: there is no host, as in a replay or a fuzz test. Steps without a stored result run only if `io.dry` is
@@ -106,13 +106,13 @@ export async function runHandler(agent: Definition, payload: AgentPayload, io: R
 }
 
 export function createAgentRuntime(
-  { name, says, offers = [], budget, perKey, maxCostUsd }: FlowAgent,
+  { name, outputs, offers = [], budget, perKey, maxCostUsd }: FlowAgent,
   onClose: AgentRuntime['onClose'],
   flowBudget?: Budget,
 ): AgentRuntime {
   return {
     name,
-    outputs: says,
+    outputs,
     offers,
     hasDollarBudget: (maxCostUsd ?? budget?.usd ?? perKey?.budget?.usd ?? flowBudget?.usd) !== undefined,
     onClose,
@@ -184,7 +184,7 @@ class HandlerRun implements SuspendedRun {
     const canSuspend = flow === undefined || agent.plan.kind !== 'once';
 
     this.#agent = agent;
-    this.#plan = flow?.plan ?? { ...agent.plan, says: [...agent.plan.says, ...(io.systemOutputs ?? [])] };
+    this.#plan = flow?.plan ?? { ...agent.plan, outputs: [...agent.plan.outputs, ...(io.systemOutputs ?? [])] };
     this.#payload = payload;
     this.#idempotencyKey = idempotencyKey;
     this.#environment = new RunEnvironment(agent.plan, io, flow);
@@ -509,10 +509,10 @@ class HandlerRun implements SuspendedRun {
   }
 
   #emit(contract: WorkContract, data: unknown, options: EmitOptions | undefined): void {
-    const { name, says } = this.#plan;
+    const { name, outputs } = this.#plan;
     this.#operations.steps.rejectInsideStep('emit');
     checkArgument('emit', 'contract', contract, aContract);
-    const declared = says.find(({ type }) => type === contract.type);
+    const declared = outputs.find(({ type }) => type === contract.type);
     if (declared === undefined) throw new InvalidDataError(findUndeclared(this.#plan, contract.type)!);
     const accepted = acceptPayload(data, `the ${contract.type} emitted by ${name}`, declared);
     const isChosen = contract.workId !== undefined && this.#environment.flow?.hasWorkIds() === true;

@@ -8,7 +8,7 @@ import { loadPayload } from '../storage/payloads.ts';
 
 /** @throws InvalidDataError, which is final, if the contract rejects the data. */
 export async function readStoredInput(
-  { name, takes }: FlowAgent,
+  { name, inputs }: FlowAgent,
   { type, data: stored }: FlowMessage,
   blobs: Pick<Blobs, 'get'>,
 ): Promise<Json> {
@@ -19,7 +19,7 @@ export async function readStoredInput(
   if (isInline && isSystemAgent(name)) return data;
 
   // What the contract accepts unchanged has been transformed already.
-  const contract = takes.find((taken) => taken.type === type);
+  const contract = inputs.find((taken) => taken.type === type);
   if (contract === undefined || contract.check(data)) return data;
   try {
     return contract.parse(data, type) as Json;

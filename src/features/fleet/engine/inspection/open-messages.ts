@@ -103,7 +103,7 @@ async function findProblem(
 ): Promise<string | null> {
   if (record.type === undefined) return null; // version 1 of the record format, whose messages have no steps
   if (agent === undefined) return `the code has no agent ${record.agent}`;
-  if (!agent.plan.takes.some(({ type }) => type === record.type)) return `${record.agent} no longer receives ${record.type}`;
+  if (!agent.plan.inputs.some(({ type }) => type === record.type)) return `${record.agent} no longer receives ${record.type}`;
   const payload = await readPayload(store, key, record, agent);
   if (payload === null) return null;
   const isReplayed = record.log !== undefined && agent.plan.kind !== 'once';
@@ -151,7 +151,7 @@ async function readPayload(store: RecordReader, key: string, record: ItemRecord,
   }
   const message = decodeMessageRecord(stored);
   const requestKey = plan.isShard === true ? shardRequestKey(record.caller?.key ?? record.owner, message) : undefined;
-  const optional = Object.entries({ edition: edition && plan.next?.edition, named, restart, repeat, requestKey }).filter(
+  const optional = Object.entries({ edition: edition && plan.canary?.edition, named, restart, repeat, requestKey }).filter(
     ([, one]) => one !== undefined,
   );
   // `unlisted` counts the failed attempts that were dropped from `tries`.

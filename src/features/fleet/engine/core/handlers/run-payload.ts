@@ -145,9 +145,9 @@ export interface Interrupted {
 export type RunOutcome = (Completed | Suspended | Interrupted) & { readonly trace?: string };
 
 /** Why an agent may not emit this type, or null if it may. */
-export function findUndeclared({ name, says }: FlowAgent, type: string): string | null {
-  if (says.some((one) => one.type === type)) return null;
-  return `${name} emitted ${type}, which is not in its outputs (${says.map((one) => one.type).join(', ') || 'none'})`;
+export function findUndeclared({ name, outputs }: FlowAgent, type: string): string | null {
+  if (outputs.some((one) => one.type === type)) return null;
+  return `${name} emitted ${type}, which is not in its outputs (${outputs.map((one) => one.type).join(', ') || 'none'})`;
 }
 
 /**

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { AgentQueue } from './agent-queue.ts';
 import type { FlowAgent } from '../plan.ts';
 
-const agent = { name: 'a', atOnce: 3, timeoutMs: 1_000, retry: { triesMax: 1 } } as FlowAgent;
+const agent = { name: 'a', concurrency: 3, timeoutMs: 1_000, retry: { triesMax: 1 } } as FlowAgent;
 const createQueue = (lanes: readonly string[]): AgentQueue => {
   const made = new AgentQueue(agent);
   for (const [n, lane] of lanes.entries()) made.add(`${n}`, lane, 'waiting', 0);

@@ -1,6 +1,6 @@
 /**
  * The queue of one agent, which decides which item may start next. It enforces the order within each *lane* (the items with one
- * ordering key), priorities, the agent's concurrency (`atOnce`) and rate limit, and its circuit breaker. It holds only the keys
+ * ordering key), priorities, the agent's concurrency and rate limit, and its circuit breaker. It holds only the keys
  * of items, and is rebuilt from the stored items on load. It neither sets timers nor starts handlers itself.
  *
  * - A *run* is one call of the handler, and occupies one concurrency slot.
@@ -215,7 +215,7 @@ export class AgentQueue {
   }
 
   #hasSlot(now: number, isResumed: boolean): boolean {
-    if (this.running >= (this.#haltedMs > 0 ? 1 : this.agent.atOnce) || this.pausedUntil(now) > 0) return false;
+    if (this.running >= (this.#haltedMs > 0 ? 1 : this.agent.concurrency) || this.pausedUntil(now) > 0) return false;
     return isResumed || now >= this.#limitedUntil;
   }
 

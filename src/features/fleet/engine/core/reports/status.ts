@@ -94,13 +94,13 @@ export interface OutlinedLimits extends Pick<FlowAgent, 'order' | 'rateLimit' | 
  * Builds the stored outline. Besides the fields of `Outline` it has each agent's limits, the contract types from which the
  * console draws the graph, and the names of the contracts' encrypted fields and end-user fields.
  */
-export function buildOutline(title: string, { agents, takes, says }: FlowPlan, slo: number | null): Outline {
-  const types = (contracts: FlowPlan['takes']): string[] =>
+export function buildOutline(title: string, { agents, inputs, outputs }: FlowPlan, slo: number | null): Outline {
+  const types = (contracts: FlowPlan['inputs']): string[] =>
     contracts.flatMap(({ type }) => (type.startsWith('skein.') ? [] : [type]));
   const userAgents = agents.filter(({ name }) => !isSystemAgent(name));
-  const contracts = [...takes, ...says, ...agents.flatMap((agent) => [...agent.takes, ...agent.says])];
+  const contracts = [...inputs, ...outputs, ...agents.flatMap((agent) => [...agent.inputs, ...agent.outputs])];
   const consumers = consumersByAgent(agents);
-  const limits = ({ name, order, rateLimit, perKey, scopes, atOnce: concurrency }: FlowAgent): object =>
+  const limits = ({ name, order, rateLimit, perKey, scopes, concurrency }: FlowAgent): object =>
     JSON.parse(JSON.stringify({ order, rateLimit, perKey, scopes, concurrency, downstream: consumers.get(name)!.downstream }));
   const forms = agents.flatMap(({ person }) => Object.entries(person?.forms ?? {}));
   const outline = {
@@ -109,17 +109,17 @@ export function buildOutline(title: string, { agents, takes, says }: FlowPlan, s
       name: agent.name,
       waitingMax: agent.waitingMax,
       slo: agent.slo ?? null,
-      inputs: types(agent.takes),
+      inputs: types(agent.inputs),
       offers: types(agent.offers ?? []),
-      outputs: types(agent.says),
+      outputs: types(agent.outputs),
       ...limits(agent),
       ...(agent.profile && { shard: { ...agent.profile, placement: agent.placement ?? {} } }),
       ...(agent.person && { person: { role: agent.person.role, ...(agent.person.people && { people: agent.person.people }) } }),
     })),
     ...(forms.length > 0 && { forms: Object.fromEntries(forms) }),
     slo,
-    inputs: types(takes),
-    outputs: types(says),
+    inputs: types(inputs),
+    outputs: types(outputs),
     encrypted: [...new Set(contracts.flatMap(({ encrypted }) => encrypted ?? []))],
     users: Object.fromEntries(contracts.flatMap(({ type, user }) => (user === undefined ? [] : [[type, user]]))),
     isFleet: agents.some(({ name }) => name === 'skein-memory'),
