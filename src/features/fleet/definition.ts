@@ -9,7 +9,8 @@ import {
 } from '../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../core/protocol/index.ts';
 import { RETENTION_RULES } from '../../runtime/embedded/store/pruning/retention.ts';
-import { aBudget, type Agent, anAgent } from './engine/definition/agent.ts';
+import { aBudget, anAgent } from './engine/definition/agent.ts';
+import type { Agent } from './engine/index.ts';
 import { findPlanProblems } from './engine/core/index.ts';
 import { aFlag } from './engine/definition/flag.ts';
 import { rulesProblem } from '../memory/core/entries/conflicts.ts';

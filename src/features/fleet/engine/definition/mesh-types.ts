@@ -83,8 +83,8 @@ export interface ActResult {
    */
   readonly unreachable: readonly string[];
   /**
-   * The selected enrolled members that were not connected, ordered by name. Absent for a `local` action in a cluster, and in a
-   * result from version 0.4.0.
+   * The selected enrolled members that were not connected, ordered by name. Absent if they were not recorded, as for a `local`
+   * action in a cluster.
    */
   readonly away?: readonly string[];
   /** With `keep`, whether the action became the current value. */
@@ -171,7 +171,7 @@ export interface CascadeResult {
   readonly phases: readonly CascadePhase[];
   /** The names of the selected members that took part in no phase, for example because a wave stopped early. */
   readonly skipped: readonly string[];
-  /** The selected enrolled members that took part in no phase, because they were not connected. Version 0.4.0 omits it. */
+  /** The selected enrolled members that took part in no phase, because they were not connected. Absent if not recorded. */
   readonly away?: readonly string[];
   /** With `keep`, whether the action became the current value. Its last phase does that, if all others reached their quorums. */
   readonly kept?: boolean;
