@@ -2,7 +2,7 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { type Outcome } from '../../../src/entry/index.ts';
+import type { Outcome } from '../../../src/entry/index.ts';
 import { activatePolicy, type ActivationReport, loadPolicy, policyFiles } from '../../../src/platform/policy/policy.ts';
 
 export interface TestReviewer {

@@ -5,7 +5,7 @@ import { setImmediate as settled } from 'node:timers/promises';
 import * as core from '@a2a-js/sdk';
 import * as server from '@a2a-js/sdk/server';
 import { expect, it } from 'vitest';
-import { type SurfaceRecords } from '../../../src/platform/surface-records.ts';
+import type { SurfaceRecords } from '../../../src/platform/surface-records.ts';
 import { readProcessIdentity } from '../../../src/runtime/embedded/process-identity.ts';
 import { DurableTaskStore, RunExecutor } from '../../../src/surfaces/a2a/run-executor.ts';
 import type { Call, Calls } from '../../../src/surfaces/shared/calls.ts';

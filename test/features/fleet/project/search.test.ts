@@ -4,7 +4,6 @@ import { DatabaseSync } from 'node:sqlite';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { partitionDirectory } from '../../../../src/features/fleet/names.ts';
-import { agent, defineContract, NonRetryableError, Type } from '../../../../src/entry/index.ts';
 import { pruneHosts } from '../../../../src/operations/ledger/index.ts';
 import { cli, filesWith } from '../erasure.ts';
 import { runCli } from '../places.ts';
