@@ -180,9 +180,9 @@ function overview({ definition, home, url, watch }: Extract<ProcessEvent, { kind
     agents.filter(({ plan }) => plan.isShard !== true && (plan.offers ?? []).some((offer) => offer.type === type)).length < 2;
   const first = [...inputs, ...offers].find(canSend);
   const rows = [
-    ...agents.map(({ plan: { name, inputs, outputs, actions } }) => [
+    ...agents.map(({ plan: { name, outputs, actions }, plan }) => [
       'agent',
-      `${name}: ${actions === undefined ? names(inputs) : `acts on ${names(actions)}`}${outputs.length > 0 ? ` -> ${names(outputs)}` : ''}`,
+      `${name}: ${actions === undefined ? names(plan.inputs) : `acts on ${names(actions)}`}${outputs.length > 0 ? ` -> ${names(outputs)}` : ''}`,
     ]),
     ...timetables.map(({ contract, cron, timeZone }) => ['schedule', `${contract.name}: ${cron} (${timeZone})`]),
     ['state', home],
