@@ -33,7 +33,7 @@ export interface OpenPartitionOptions extends Omit<PartitionOptions, 'limits'> {
   readonly onEvent: ((event: FleetEvent) => void) | undefined;
   /** What the node adds to the options of the flow. */
   readonly options: Pick<FlowOptions, 'home' | 'halts' | 'onFailed'>;
-  readonly internals: FlowInternals & HostInternals & { readonly backend: HostBackend };
+  readonly internals: Omit<FlowInternals, 'fleet'> & HostInternals & { readonly backend: HostBackend };
 }
 
 export interface OpenPartition {
@@ -46,9 +46,9 @@ export interface OpenPartition {
   close(): Promise<void>;
 }
 
-/** The agents of a composed fleet, with its input contracts (`takes`) and output contracts (`says`). */
+/** The agents of a composed fleet, with its input and output contracts. */
 export function toFlowPlan({ options }: ComposedFleet): FlowPlan {
-  return { agents: options.agents.map(({ plan }) => plan), takes: options.inputs ?? [], says: options.outputs ?? [] };
+  return { agents: options.agents.map(({ plan }) => plan), inputs: options.inputs ?? [], outputs: options.outputs ?? [] };
 }
 
 export async function openPartition(setup: OpenPartitionOptions): Promise<OpenPartition> {
@@ -60,7 +60,7 @@ export async function openPartition(setup: OpenPartitionOptions): Promise<OpenPa
   const composed = setup.compose(stopping.signal);
   const { options, internals } = composed;
   const plan = toFlowPlan(composed);
-  const fleetHost = new FleetHost(fleet, plan.says, stopping);
+  const fleetHost = new FleetHost(fleet, plan.outputs, stopping);
   const server = Promise.withResolvers<PartitionServer>();
   const host = fleetHost.flow.then((flow) => flow.host);
   const { blobs } = setup.internals.backend;

@@ -89,10 +89,10 @@ export class World {
     const address = hostAddress(FLOW_REALM, options.name);
     this.replays = new ReplayComparison(options.strictReplay === true);
     const description = describeFlow({ ...options, ...internals, replayObserver: this.replays }, address);
-    const { agents, takes: inputs, says: outputs } = description.plan;
+    const { agents, inputs, outputs } = description.plan;
     const { restriction } = internals as HostInternals;
     const { name, onApproval, rules = [] } = options;
-    const approvals = setUpApprovals({ name, address, agents, inputs, outputs, fleet: true, restriction, onApproval });
+    const approvals = setUpApprovals({ name, address, agents, inputs, outputs, restriction, onApproval });
     this.#definition = definition;
     this.#faults = random.stream('faults');
     this.#duplicateChance = duplicates ? DUPLICATE_CHANCE : 0;

@@ -7,7 +7,7 @@
  *               ▲ └─▶ suspended (sleep, signal, call or approval): keeps its ordering key, holds no slot
  *               └───────┘
  *
- * - `lines` are the agents' queues. An item's lane is its ordering key. `takes` and `says` are input and output contracts.
+ * - `lines` are the agents' queues. An item's lane is its ordering key.
  * - In a cluster, a stand-in is a local item that waits for the result of an item in the partition `record.remote`.
  */
 import { assert, type Id, type Json, type Millis, HighChurnMap, sha256Hex } from '../../../../core/kernel/index.ts';
@@ -72,9 +72,6 @@ export interface FlowActorOptions extends FlowPlan {
   readonly keepResultsMs?: number | undefined;
   /** How long a state is kept after its last message. Default: without a limit. */
   readonly idleStateMs?: number | undefined;
-  /** Whether a message that must pass the policy gate names the agent that emitted it as its source. */
-  readonly namesSenders?: boolean;
-  readonly deduplicateEmitted?: boolean | undefined;
   /** Whether to write events to `EVENT_TABLE`. */
   readonly hasEvents?: boolean;
   /** Present if the flow is a partition of a fleet in a cluster. */
@@ -131,7 +128,7 @@ export class Workload implements Lifecycle {
   constructor(options: FlowActorOptions) {
     const { agents } = options;
     this.options = options;
-    const used = agents.flatMap(({ takes, says }) => [...takes, ...says]);
+    const used = agents.flatMap(({ inputs, outputs }) => [...inputs, ...outputs]);
     this.contracts = new Map(used.map((one) => [one.type, carryingBlobs(one)]));
     this.hasUsers = namesUsers(options);
     this.lines = new Map(agents.map((agent) => [agent.name, new AgentQueue(agent, options.partition?.limits)]));
@@ -154,7 +151,7 @@ export class Workload implements Lifecycle {
     this.archive = new Archive(options.keepOutputs, options.keepResultsMs, options.holdsOutputs);
     this.approvals = new Approvals(options.address);
     this.offerers = offerersByType(agents);
-    this.emittedKeys = new EmittedKeys(this, options.deduplicateEmitted === false ? [] : agents);
+    this.emittedKeys = new EmittedKeys(this, agents);
     this.#router = new MessageRouter(this, agents);
     this.#dispatcher = new CallDispatcher(this, this.#router);
     for (const agent of agents) {

@@ -74,7 +74,7 @@ interface Batch {
 
 interface Hooks extends Pick<
   FlowServices,
-  'holds' | 'findRecipient' | 'readThreads' | 'extendContext' | 'replayRules' | 'parseStoredInputs' | 'transactionOwner'
+  'holds' | 'findRecipient' | 'readThreads' | 'extendContext' | 'replayRules' | 'transactionOwner'
 > {
   /** The budget of the whole flow. */
   readonly budget: Budget | undefined;
@@ -150,7 +150,9 @@ export class FlowActivities {
   constructor(agents: readonly PlannedAgent[], port: FlowPort, hooks: Hooks) {
     const offered = new Map(agents.flatMap(({ plan }) => plan.offers ?? []).map((one) => [one.type, one]));
     const offerers = offerersByType(agents.map(({ plan }) => plan));
-    const hasEncrypted = agents.some(({ plan }) => [...plan.takes, ...plan.says].some((one) => (one.encrypted?.length ?? 0) > 0));
+    const hasEncrypted = agents.some(({ plan }) =>
+      [...plan.inputs, ...plan.outputs].some((one) => (one.encrypted?.length ?? 0) > 0),
+    );
 
     const services = (plan: FlowAgent): SharedServices => ({
       now: () => port.now(),
@@ -174,7 +176,6 @@ export class FlowActivities {
           !isSystemAgent(name) && hooks.holds?.(plan.name, signal, data, name) ? [name] : [],
         ),
       replayRules: hooks.replayRules,
-      parseStoredInputs: hooks.parseStoredInputs,
       transactionOwner: hooks.transactionOwner,
       readThreads: hooks.readThreads,
       extendContext: hooks.extendContext,

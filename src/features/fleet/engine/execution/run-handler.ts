@@ -2,8 +2,7 @@
  * Runs a handler once: loads its input and state, builds its context (`ctx`), and turns what it did into the activity's outcome.
  *
  * `Execution` replays the stored steps and suspends the run when the handler can only wait. `Operations` implements steps, waits
- * and calls, and `Publisher` implements streaming. `says` and `said` are the output contracts and the emitted messages. `say`,
- * `memory` and `remember` are older names of `emit`, `state` and `setState`.
+ * and calls, and `Publisher` implements streaming. `said` are the emitted messages.
  *
  * Some runs are special:
  * - `flow` is undefined: there is no host, as in a replay or a fuzz test. Steps without a stored result run only if `io.dry` is
@@ -107,13 +106,13 @@ export async function runHandler(agent: Definition, payload: AgentPayload, io: R
 }
 
 export function createAgentRuntime(
-  { name, says, offers = [], budget, perKey, maxCostUsd }: FlowAgent,
+  { name, outputs, offers = [], budget, perKey, maxCostUsd }: FlowAgent,
   onClose: AgentRuntime['onClose'],
   flowBudget?: Budget,
 ): AgentRuntime {
   return {
     name,
-    outputs: says,
+    outputs,
     offers,
     hasDollarBudget: (maxCostUsd ?? budget?.usd ?? perKey?.budget?.usd ?? flowBudget?.usd) !== undefined,
     onClose,
@@ -185,7 +184,7 @@ class HandlerRun implements SuspendedRun {
     const canSuspend = flow === undefined || agent.plan.kind !== 'once';
 
     this.#agent = agent;
-    this.#plan = flow?.plan ?? { ...agent.plan, says: [...agent.plan.says, ...(io.systemOutputs ?? [])] };
+    this.#plan = flow?.plan ?? { ...agent.plan, outputs: [...agent.plan.outputs, ...(io.systemOutputs ?? [])] };
     this.#payload = payload;
     this.#idempotencyKey = idempotencyKey;
     this.#environment = new RunEnvironment(agent.plan, io, flow);
@@ -224,7 +223,7 @@ class HandlerRun implements SuspendedRun {
 
   async run(runtime: AgentRuntime): Promise<RunOutcome> {
     const { message, compensating } = this.#payload;
-    const { blobs, io, flow } = this.#environment;
+    const { blobs, io } = this.#environment;
 
     const pendingWrites = this.#publisher.takeOver();
     if (pendingWrites !== null) await pendingWrites;
@@ -242,7 +241,7 @@ class HandlerRun implements SuspendedRun {
     }
 
     const state = await this.#readState();
-    const data = await readStoredInput(this.#plan, message, blobs, (flow ?? io).parseStoredInputs !== false);
+    const data = await readStoredInput(this.#plan, message, blobs);
 
     const isReplayOnly = compensating === true || io.isCheck === true;
     const cancelled = isReplayOnly ? new AbortController() : null;
@@ -386,11 +385,8 @@ class HandlerRun implements SuspendedRun {
 
     const fields = {
       emit,
-      say: emit,
       state,
       setState,
-      memory: state,
-      remember: setState,
       step,
       transaction: (pool, name, run, options) => {
         const transaction = transactionStep({
@@ -513,10 +509,10 @@ class HandlerRun implements SuspendedRun {
   }
 
   #emit(contract: WorkContract, data: unknown, options: EmitOptions | undefined): void {
-    const { name, says } = this.#plan;
+    const { name, outputs } = this.#plan;
     this.#operations.steps.rejectInsideStep('emit');
     checkArgument('emit', 'contract', contract, aContract);
-    const declared = says.find(({ type }) => type === contract.type);
+    const declared = outputs.find(({ type }) => type === contract.type);
     if (declared === undefined) throw new InvalidDataError(findUndeclared(this.#plan, contract.type)!);
     const accepted = acceptPayload(data, `the ${contract.type} emitted by ${name}`, declared);
     const isChosen = contract.workId !== undefined && this.#environment.flow?.hasWorkIds() === true;
@@ -654,7 +650,7 @@ function throwInterrupted(error: unknown): never {
 
 function needsFleet(method: string, part = 'memory'): never {
   throw asFinal(
-    new SkeinError('needs-fleet', `${method} needs the ${part} of a fleet: run this agent with fleet() instead of openFlow()`),
+    new SkeinError('needs-fleet', `${method} needs the ${part} of a fleet: use the fleet's replay() or simulateFleet()`),
   );
 }
 

@@ -59,7 +59,7 @@ export interface OpenMessagesChecked {
   readonly failing: readonly OpenDifference[];
 }
 
-type Services = Pick<RunIo, 'extendContext' | 'systemOutputs' | 'strictReplay' | 'parseStoredInputs'>;
+type Services = Pick<RunIo, 'extendContext' | 'systemOutputs' | 'strictReplay'>;
 
 /**
  * Checks every open (unfinished) message. `hasAllAgents` decides what happens to a message for an agent that is not in `agents`.
@@ -103,7 +103,7 @@ async function findProblem(
 ): Promise<string | null> {
   if (record.type === undefined) return null; // version 1 of the record format, whose messages have no steps
   if (agent === undefined) return `the code has no agent ${record.agent}`;
-  if (!agent.plan.takes.some(({ type }) => type === record.type)) return `${record.agent} no longer receives ${record.type}`;
+  if (!agent.plan.inputs.some(({ type }) => type === record.type)) return `${record.agent} no longer receives ${record.type}`;
   const payload = await readPayload(store, key, record, agent);
   if (payload === null) return null;
   const isReplayed = record.log !== undefined && agent.plan.kind !== 'once';
@@ -122,7 +122,7 @@ async function findProblem(
     new Error(`the handler did not reach its stored steps within ${CHECK_MS_MAX / 1000} s`),
   );
   try {
-    await readStoredInput(agent.plan, payload.message, store.blobs, true);
+    await readStoredInput(agent.plan, payload.message, store.blobs);
     if (isReplayed) await Promise.race([agent.run(payload, io), timedOut]);
     return null;
   } catch (error) {
@@ -151,7 +151,7 @@ async function readPayload(store: RecordReader, key: string, record: ItemRecord,
   }
   const message = decodeMessageRecord(stored);
   const requestKey = plan.isShard === true ? shardRequestKey(record.caller?.key ?? record.owner, message) : undefined;
-  const optional = Object.entries({ edition: edition && plan.next?.edition, named, restart, repeat, requestKey }).filter(
+  const optional = Object.entries({ edition: edition && plan.canary?.edition, named, restart, repeat, requestKey }).filter(
     ([, one]) => one !== undefined,
   );
   // `unlisted` counts the failed attempts that were dropped from `tries`.
