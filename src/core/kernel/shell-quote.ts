@@ -12,14 +12,3 @@ export function shellWord(text: string): string {
 export function singleQuoted(text: string): string {
   return `'${text.replaceAll("'", `'\\''`)}'`;
 }
-
-/** An escaped character or a quoted string, in which spaces and operators are plain text. */
-export const SHELL_QUOTED: RegExp = /\\([^])|'([^']*)'|"((?:[^"\\]|\\[^])*)"/g;
-
-/** Removes a word's quotes and backslashes, as the shell does. */
-export function unquote(word: string): string {
-  return word.replace(
-    SHELL_QUOTED,
-    (_, escaped?: string, single?: string, double?: string) => escaped ?? single ?? double!.replace(/\\([$`"\\])/g, '$1'),
-  );
-}

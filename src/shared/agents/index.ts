@@ -49,7 +49,7 @@ export { rebuildTranscript } from './transcript/rebuild.ts';
 export { withTranscript } from './transcript/recorder.ts';
 export { REPRODUCTION_MANIFEST } from './reproduction-prompt.ts';
 export { FIRST_PAUSE_MS, PAUSE_MINUTES_MAX, type ProviderPause, ProviderPauses } from './provider-pauses.ts';
-export { splitChain, splitUnquoted, splitWords } from './split-words.ts';
+export { splitAtOperators, splitChain, splitWords } from './split-words.ts';
 export { resolveStatePath } from './state-folders.ts';
 export { type CostPool } from './cost-pool.ts';
 export { presetNotes } from './presets/plan-notes.ts';

@@ -5,6 +5,7 @@
  * The command line is split into "atoms", which are single characters or whole placeholders. `parse` groups the atoms into words
  * and commands and notes how each atom is quoted. `rewrite` then chooses the replacement for each placeholder.
  */
+import { type ShellQuote, shellTokens } from '../../core/kernel/shell-tokens.ts';
 import type { work } from '../../core/contracts/index.ts';
 import { nearest } from '../../core/kernel/options.ts';
 import { singleQuoted } from '../../core/kernel/shell-quote.ts';
@@ -59,15 +60,13 @@ export function placeholderNotes({ name, kind, argv }: Pick<work.AgentSpec, 'nam
   return [...new Set(unknown)];
 }
 
-type Quote = '' | "'" | '"';
-
 /** One character or one placeholder. */
 interface Atom {
   readonly text: string;
   /** Position in the user's line. */
   readonly index: number;
   /** The enclosing quote character, from the viewpoint of the shell (outer or inner) whose script is being parsed. */
-  readonly quote: Quote;
+  readonly quote: ShellQuote;
   /** Escapes text so that it passes through the outer shells unchanged. */
   readonly encode: (text: string) => string;
 }
@@ -87,6 +86,8 @@ interface Replacement {
   readonly runBy: string | null;
 }
 
+/** The operators that end a command. Redirections and backticks stay part of a word. */
+const SEPARATOR = /^[\n;&|()]+$/;
 const SHELL = /(?:^|[/`])(?:(?:a|ba|da|k|mk|z)?sh|\$\{?SHELL\}?)$/;
 /** Programs other than shells that run a shell script given with `-c`, even after other operands. */
 const SHELL_STARTER = /(?:^|\/)(?:su|runuser|sg|flock|script|nix-shell|npx)$/;
@@ -154,47 +155,42 @@ function rewrite(atoms: readonly Atom[], startsWithDash: ReadonlySet<string>, is
  */
 function parse(atoms: readonly Atom[]): Command[] {
   const commands: Command[] = [];
-  const outer: { command: Command; word: Word | null; quote: Quote }[] = [];
+  const outer: { command: Command; word: Word | null }[] = [];
   const beginCommand = (isPiped: boolean): Command => commands[commands.push({ words: [], isPiped }) - 1]!;
   let command = beginCommand(false);
   let word: Word | null = null;
-  let quote: Quote = '';
-  for (let i = 0; i < atoms.length; i++) {
-    const atom = atoms[i]!;
-    const { text } = atom;
-    const next = atoms[i + 1];
-    if (quote === '' && /^[\s;&|()]$/.test(text)) {
+  // One character stands for each atom. A `#` starts no comment, because a here-document may have a placeholder after it.
+  const script = atoms.map(({ text }) => text[0]).join('');
+  for (const { kind, index, source, value, quote } of shellTokens(script, { comments: false })) {
+    if (kind === 'continuation') continue;
+    if (kind === 'space') {
       word = null;
-      if (text === '(') outer.push({ command, word, quote });
-      if (text === ')' && outer.length > 0) ({ command, word, quote } = outer.pop()!);
-      else if (text !== ' ' && text !== '\t') command = beginCommand(text === '|' && atoms[i - 1]?.text !== '|');
-      continue;
-    }
-    if (word === null) command.words.push((word = []));
-    if (text === '\\' && quote !== "'" && next !== undefined) {
-      i += 1;
-      if (quote === '"' && !'$`"\\\n'.includes(next.text)) word.push({ ...atom, quote });
-      if (next.text !== '\n') word.push({ ...next, text: next.text[0]!, quote });
-    } else if (text === '$' && next?.text === '(' && quote !== "'") {
-      i += 1;
-      word.push({ ...atom, text: '_', quote });
-      outer.push({ command, word, quote });
-      command = beginCommand(false);
+    } else if (kind === 'operator' && SEPARATOR.test(source)) {
       word = null;
-      quote = '';
-    } else if (quote === '' && (text === "'" || text === '"')) {
-      quote = text;
-    } else if (text === quote) {
-      quote = '';
+      if (source === '(') outer.push({ command, word });
+      if (source === ')' && outer.length > 0) ({ command, word } = outer.pop()!);
+      else command = beginCommand(source === '|');
     } else {
-      word.push({ ...atom, quote });
+      if (word === null) command.words.push((word = []));
+      if (kind === 'operator' && source === '$(') {
+        word.push({ ...atoms[index]!, text: '_', quote });
+        outer.push({ command, word });
+        command = beginCommand(false);
+        word = null;
+        continue;
+      }
+      // The value is the end of the source. An escaped placeholder is none.
+      const end = index + source.length;
+      for (const atom of atoms.slice(end - value.length, end)) {
+        word.push({ ...atom, text: kind === 'escape' ? atom.text[0]! : atom.text, quote });
+      }
     }
   }
   return commands;
 }
 
 /** Escapes `text` for use at a position inside `quote`. */
-function escapeWithinQuote(text: string, quote: Quote): string {
+function escapeWithinQuote(text: string, quote: ShellQuote): string {
   if (quote === '"') return text.replaceAll(/[\\$`"]/g, '\\$&');
   return quote === '' ? singleQuoted(text) : singleQuoted(text).slice(1, -1);
 }

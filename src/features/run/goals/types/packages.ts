@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
-import { splitUnquoted } from '../../../../shared/agents/split-words.ts';
+import { splitAtOperators } from '../../../../shared/agents/split-words.ts';
 import { expandScript, programArgs } from '../../checks/io/detection/script.ts';
 
 export interface CheckLine {
@@ -100,7 +100,7 @@ export function unitTestLines(workspace: string, directory: string, checks: read
  * no tests.
  */
 function expandScripts(line: string, scripts: Readonly<Record<string, string>>, depth: number): string[] {
-  return splitUnquoted(line, /&&|;/g).flatMap((text) => {
+  return splitAtOperators(line, ['&&', ';']).flatMap((text) => {
     // The arguments of a called script are dropped, so that it can be expanded.
     const call = /^\s*(?:npm|pnpm|yarn|bun) +(?:run +)?([\w:.-]+)/.exec(text);
     const part = call !== null && Object.hasOwn(scripts, call[1]!) ? call[0].trim() : text.trim();

@@ -1,5 +1,5 @@
 /** Splits shell text into simple commands, well enough to see which programs and files it names. It never throws. */
-import { unquote } from '../../../../../core/kernel/shell-quote.ts';
+import { shellTokens } from '../../../../../core/kernel/shell-tokens.ts';
 
 export interface SimpleCommand {
   /** The unquoted words. The target of a redirection is left out, except that of `<`. */
@@ -11,12 +11,11 @@ export interface SimpleCommand {
 }
 
 const COMPARISON = /^(e?grep|rg|diff|cmp|jq)$/;
-const TOKEN = /\\\r?\n|\$\(|\|\||&&|\d?>>?&?|[;&|()`\n<]|"(?:[^"\\]|\\[^])*"|'[^']*'|[^\S\n]+|(?:[^\s;&|()`<>"'$\\]|\\.)+|[^]/gy;
 
 export function simpleCommands(text: string): SimpleCommand[] {
   const found: SimpleCommand[] = [];
   /** The stack of enclosing commands, for subshells and substitutions. */
-  const outer: { words: string[]; word: string | null; closer: string; isSubstitution: boolean }[] = [];
+  const outer: { words: string[]; word: string | null; isRedirected: boolean; closer: string; isSubstitution: boolean }[] = [];
   let words: string[] = [];
   let word: string | null = null;
   let isRedirected = false;
@@ -39,31 +38,29 @@ export function simpleCommands(text: string): SimpleCommand[] {
     words = [];
   };
 
-  const tokens = new RegExp(TOKEN);
-  for (let match = tokens.exec(text); match !== null; match = tokens.exec(text)) {
-    const token = match[0];
-    if (token.startsWith('#') && word === null) {
-      const end = text.indexOf('\n', match.index);
-      tokens.lastIndex = end < 0 ? text.length : end;
+  for (const { kind, source: token, value } of shellTokens(text.replaceAll('\r\n', '\n'))) {
+    if (kind === 'comment' || kind === 'continuation') continue;
+    if (kind === 'space') {
+      endWord();
+    } else if (kind !== 'operator') {
+      word = (word ?? '') + value;
     } else if (token === outer.at(-1)?.closer) {
       endCommand(false);
       const enclosing = outer.pop()!;
       words = enclosing.words;
+      isRedirected = enclosing.isRedirected && enclosing.isSubstitution;
       // The output of a substitution is unknown, so the placeholder `$_` stands for it in the enclosing word.
       word = enclosing.isSubstitution ? `${enclosing.word ?? ''}$_` : null;
     } else if (token === '$(' || token === '(' || token === '`') {
-      outer.push({ words, word, closer: token === '`' ? '`' : ')', isSubstitution: token !== '(' });
+      outer.push({ words, word, isRedirected, closer: token === '`' ? '`' : ')', isSubstitution: token !== '(' });
       words = [];
       word = null;
-    } else if (/^(\|\|?|&&?|[;)\n])$/.test(token)) {
-      endCommand(token === '|');
-    } else if (/^\d?>/.test(token)) {
+      isRedirected = false;
+    } else if (token === '<' || token.includes('>')) {
       endWord();
-      isRedirected = true;
-    } else if (/^(\\\r?\n|\s+|<)$/.test(token)) {
-      endWord();
+      isRedirected = token !== '<';
     } else {
-      word = (word ?? '') + unquote(token);
+      endCommand(token === '|');
     }
   }
 
