@@ -53,12 +53,14 @@ export { Lanes, type Priority } from './lanes.ts';
 export { HighChurnMap } from './high-churn-map.ts';
 export { formatDuration, formatTimeLimit, NO_TIME_LIMIT_MS, parseDuration } from './duration.ts';
 export { editDistance, hint } from './edit-distance.ts';
-export { SHELL_QUOTED, shellWord, singleQuoted, unquote } from './shell-quote.ts';
+export { shellWord, singleQuoted } from './shell-quote.ts';
 // Import these from their files. Every process and thread loads this index, and few need them.
 export type { findInexactNumber, parseExactJson } from './exact-json.ts';
 export type { naturalExp, naturalLog } from './math.ts';
+export type { chunkDecoder, decodeText, EncodingError, markedEncoding, NOT_UTF8, SAVE_AS_UTF8 } from './decode-text.ts';
 export type { isJson } from './is-json.ts';
 export type { estimateFlag, estimateSuffix, formatSpending } from './cost-estimate.ts';
+export type { ShellQuote, ShellToken, shellTokens } from './shell-tokens.ts';
 export type { shortenNote } from './shorten-note.ts';
 export type { truncate, truncateAfter } from './truncate.ts';
 export type { AnswerTo, dispatchQuery, QuestionOf } from './queries.ts';

@@ -3,6 +3,7 @@
  * timeouts, redirects and rate limits, and classifies failures as `ForgeError`s. It never retries.
  */
 import { readFileSync } from 'node:fs';
+import { decodeText, EncodingError } from '../../core/kernel/decode-text.ts';
 import { errorMessage } from '../../core/kernel/index.ts';
 import { ForgeError } from '../../core/ports/forge-error.ts';
 import { logExcerpt } from './log-excerpt.ts';
@@ -69,8 +70,9 @@ export class Connection {
     const source = this.#source;
     let token: string;
     try {
-      token = ('file' in source ? readFileSync(source.file, 'utf8') : source.value).trim();
+      token = ('file' in source ? decodeText(readFileSync(source.file), `the file in ${source.variable}`) : source.value).trim();
     } catch (cause) {
+      if (cause instanceof EncodingError) throw new ForgeError('token', cause.message);
       // The message omits the path, which may be a token that was put into the wrong variable.
       throw new ForgeError('token', `cannot read the file in ${source.variable} (${(cause as { code: string }).code})`);
     }

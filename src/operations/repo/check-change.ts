@@ -1,6 +1,7 @@
 /** `Runs.check`: resolves the change and its settings, and has it judged. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { decodeText, EncodingError, SAVE_AS_UTF8 } from '../../core/kernel/decode-text.ts';
 import { NO_TIME_LIMIT_MS } from '../../core/kernel/duration.ts';
 import { errorMessage } from '../../core/kernel/errors.ts';
 import { checkChange } from '../../features/run/change-check/check-change.ts';
@@ -60,9 +61,14 @@ async function checkIn(site: Site, top: string, options: CheckOptions): Promise<
       next: 'fetch the files of the base commit, then repeat the command',
     });
   });
-  const text = await baseTree.readFile(CONFIG_FILE);
+  const text = await baseTree.readFile(CONFIG_FILE, decodeText).catch((error: unknown) => {
+    if (!(error instanceof EncodingError)) throw error;
+    throw new ProblemError({ kind: 'usage', what: `in the base commit, ${error.what}`, next: SAVE_AS_UTF8 });
+  });
   const file = text === null ? {} : await parseBaseConfig(text, head);
-  const onDisk = await readFile(join(top, CONFIG_FILE), 'utf8').catch(() => text);
+  const onDisk = await readFile(join(top, CONFIG_FILE))
+    .then((bytes) => decodeText(bytes, CONFIG_FILE))
+    .catch((error: unknown) => (error instanceof EncodingError ? null : text));
   const isSame = onDisk?.replaceAll('\r', '') === text?.replaceAll('\r', '');
   const notes = isSame ? [] : [`the ${CONFIG_FILE} in your working tree was not used: settings come from the base commit`];
 

@@ -39,7 +39,7 @@ export async function draftPlan(site: Site, request: RunRequest, options: DraftO
   const remarks = prepared.value.notes.map((note) =>
     note.endsWith('not visible to agents') ? `${note}; the specification is given to the agent anyway` : note,
   );
-  return { ok: true, value: { ...draft, notes: [...spec.value.notes, ...remarks, ...draft.notes] } };
+  return { ok: true, value: { ...draft, notes: [...remarks, ...draft.notes] } };
 }
 
 /** Plans the work like a run with this single task, which resolves the agent and its limits. No run is started. */

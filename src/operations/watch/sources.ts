@@ -4,6 +4,7 @@
  */
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
+import { decodeText } from '../../core/kernel/decode-text.ts';
 import { sha256Hex } from '../../core/kernel/index.ts';
 import {
   type AccessNeeds,
@@ -186,7 +187,7 @@ export function removeTokens(env: Record<string, string | undefined>): string[] 
 /** The text of a token file. A file that cannot be read is one that no client uses. */
 function readSecret(file: string | undefined): string {
   try {
-    return file !== undefined && statSync(file).isFile() ? readFileSync(file, 'utf8') : '';
+    return file !== undefined && statSync(file).isFile() ? decodeText(readFileSync(file), file) : '';
   } catch {
     return '';
   }

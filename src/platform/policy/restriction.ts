@@ -4,6 +4,7 @@
  * error.
  */
 import { readFileSync } from 'node:fs';
+import { decodeText } from '../../core/kernel/decode-text.ts';
 import { contractName } from '../../core/structures/plain-names.ts';
 import { createGate, makePolicySet, type PolicyGate } from '../../core/governance/index.ts';
 import { errorMessage, nearest } from '../../core/kernel/index.ts';
@@ -54,7 +55,7 @@ export function loadRestriction(owner: string, source: string | URL, vocabulary:
   const isFile = typeof source !== 'string' || /^[^\n;]*\.cedar$/.test(source);
   let text: string;
   try {
-    text = isFile ? readFileSync(source, 'utf8') : source;
+    text = isFile ? decodeText(readFileSync(source), String(source)) : source;
   } catch (error) {
     const next = "pass Cedar text, or a file such as new URL('policy.cedar', import.meta.url)";
     return refuse({ kind: 'missing', what: `cannot read the policy of ${owner}`, details: [errorMessage(error)], next });

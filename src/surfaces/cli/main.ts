@@ -5,6 +5,7 @@
  * A `Problem` is an error for the user: `what` failed, what to do `next`, and a `kind` that sets the exit code. `fail` prints a
  * problem. `conclude` prints a command's result, or the problem that it threw.
  */
+import { EncodingError, SAVE_AS_UTF8 } from '../../core/kernel/decode-text.ts';
 import { hint } from '../../core/kernel/edit-distance.ts';
 import { type Parsed, parseFlags } from '../shared/flags.ts';
 import { conclude, type ExitCode, fail, streamStyle, type Surface, wantsJson } from '../shared/surface.ts';
@@ -37,6 +38,9 @@ export async function main(args: readonly string[], surface: Surface): Promise<E
     const commandResult = Promise.resolve().then(() => handler(flags.value, withSandboxFlag(surface, flags.value), COMMANDS));
     return await conclude(surface, wantsJson(surface, flags.value.on('json')), commandResult);
   } catch (error) {
+    if (error instanceof EncodingError) {
+      return fail(surface, json, { kind: 'usage', what: error.what, details: [], next: SAVE_AS_UTF8 });
+    }
     const problem = newerFormatProblem(error as Error) ?? fileSystemProblem(error as NodeJS.ErrnoException);
     if (problem === null) throw error;
     return fail(surface, json, problem);

@@ -1,7 +1,8 @@
 /** Creates and reads the bearer tokens of the HTTP server. */
 import { randomBytes } from 'node:crypto';
-import { existsSync, linkSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, linkSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { readText } from '../shared/text-file.ts';
 import { InvalidOptionError } from '../../core/kernel/index.ts';
 
 const TOKEN_FILE = 'api.token';
@@ -26,7 +27,7 @@ export function programToken(home: string, env: Readonly<Record<string, string |
     if (['EACCES', 'EROFS'].includes((error as NodeJS.ErrnoException).code ?? '')) return null;
     throw error;
   }
-  return validateToken(readFileSync(path, 'utf8').trim(), path);
+  return validateToken(readText(path).trim(), path);
 }
 
 /** Creates the token file atomically, without replacing a token that another server has just created. */

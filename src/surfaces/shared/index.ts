@@ -176,3 +176,4 @@ export { FILE_ROLES, fileRole, isFolded } from './folded-files.ts';
 export { taskConversation } from './task-conversation.ts';
 export { deliveredTasks, wholeTaskDocument, wholeTaskDocuments } from './whole-tasks.ts';
 export { collapsedLines, groupTasks, type TaskGroups } from './collapsed-tasks.ts';
+export { readText } from './text-file.ts';

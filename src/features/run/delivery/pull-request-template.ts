@@ -1,4 +1,5 @@
 /** Finds a repository's default pull request template, in the places where GitHub, Gitea and GitLab look for it. */
+import { decodeText, EncodingError } from '../../../core/kernel/decode-text.ts';
 import { direct } from '../../../runtime/embedded/exec.ts';
 import { git, type GitOptions, gitOk, repositoryAt } from '../../../shared/workspace/repository/git.ts';
 import { escapeMarkdown } from '../verdict/core/markdown-text.ts';
@@ -48,8 +49,13 @@ async function readTemplate(options: GitOptions, commit: string, path: string): 
   if (blob === undefined) return null;
   const omitted = (why: string): string => `The template ${escapeMarkdown(path)} is left out, because ${why}.`;
   if (Number(size) > TEMPLATE_BYTES_MAX) return omitted(`it has ${size} bytes and the limit is ${TEMPLATE_BYTES_MAX}`);
-  const text = decode((await git(io, ['cat-file', 'blob', blob], options)).bytes);
-  if (text.includes('\0')) return omitted('it is not text');
+  let text: string;
+  try {
+    text = decodeText((await git(io, ['cat-file', 'blob', blob], options)).bytes, path).replaceAll(/\r\n?/g, '\n');
+  } catch (error) {
+    if (!(error instanceof EncodingError)) throw error;
+    return omitted(`its line ${error.line} is not valid UTF-8: save it as UTF-8`);
+  }
   if (/\.ya?ml$/i.test(path)) return formAsMarkdown(await parseYaml(text)) ?? omitted('it is not a valid form');
   // Text between two horizontal rules is not front matter, unless it is a YAML mapping with one of Gitea's keys.
   const [frontMatter = '', yaml = ''] = FRONT_MATTER.exec(text) ?? [];
@@ -57,11 +63,6 @@ async function readTemplate(options: GitOptions, commit: string, path: string): 
   const isFrontMatter = keys.some((key) => /^(?:name|about|description|title|labels|assignees|ref)$/.test(key));
   const body = isFrontMatter ? text.slice(frontMatter.length) : text;
   return path.startsWith(GITLAB) ? body.replace(COMMIT_VARIABLE, '') : body;
-}
-
-function decode(bytes: Buffer): string {
-  const encoding = { fffe: 'utf-16le', feff: 'utf-16be' }[bytes.toString('hex', 0, 2)] ?? 'utf-8';
-  return new TextDecoder(encoding).decode(bytes).replaceAll(/\r\n?/g, '\n');
 }
 
 /** Renders a Gitea form without answers: a heading for each field, with its default text or its options. */

@@ -1,4 +1,5 @@
 /** Finds the checks that the user's branch has now, and that the run did not have. */
+import { decodeText } from '../../../core/kernel/decode-text.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import { userPath } from '../../../shared/workspace/environment/env.ts';
 import { readTree } from '../../../shared/workspace/repository/read-tree.ts';
@@ -18,7 +19,7 @@ export async function addedChecks(
   const { access, sandbox } = spec;
   const path = userPath(process.env);
   const tree = await readTree(io, repository, head);
-  const text = await tree.readFile('skein.yaml');
+  const text = await tree.readFile('skein.yaml', decodeText);
   const { checks: configured, jobs = spec.jobs } = text === null ? { checks: null } : await parseChecks(text);
   if (configured === null && head === spec.base) return [];
 
@@ -31,7 +32,7 @@ export async function addedChecks(
   const base = await readTree(io, repository, spec.base);
   if (configured === null) {
     added = without(added, (await detectChecks(repository, base, { jobs: spec.jobs, access, sandbox }, path)).checks);
-  } else if ((await base.readFile('skein.yaml')) === text) {
+  } else if ((await base.readFile('skein.yaml', decodeText).catch(() => null)) === text) {
     // The run may have replaced these checks because they cannot work on this machine.
     added = added.map((check) => ({ ...check, optional: true }));
   }

@@ -15,16 +15,20 @@ describe('encodings', () => {
   const text = '- [ ] Prüfe es (claims: src/**)\r\n- [ ] b\r\n';
   it.each([
     ['UTF-8 with a BOM', Buffer.from(`\uFEFF${text}`)],
+    ['UTF-8 that ends with Ctrl-Z', Buffer.from(`${text}\u001A`)],
     ['UTF-16 LE', Buffer.from(`\uFEFF${text}`, 'utf16le')],
-    ['UTF-16 LE without a BOM', Buffer.from(text, 'utf16le')],
     ['UTF-16 BE', Buffer.from(`\uFEFF${text}`, 'utf16le').swap16()],
-    ['Windows-1252', Buffer.from(text, 'latin1')],
   ])('%s is read', async (_name, bytes) => {
     expect((await read(bytes, 'tasks.md')).tasks).toMatchObject([{ title: 'Prüfe es', claims: ['src/**'] }, { title: 'b' }]);
   });
 
-  it('a binary file is refused', async () => {
-    await expect(read(Buffer.from([0x50, 0x4b, 3, 4, 0x14, 0, 0xff]), 'tasks.xlsx')).rejects.toThrow('not text');
+  it.each([
+    ['a stray byte', Buffer.concat([Buffer.from(text), Buffer.from('- [ ] user\x92s', 'latin1')]), 3],
+    ['Windows-1252', Buffer.from(text, 'latin1'), 1],
+    ['UTF-16 without a BOM', Buffer.from(text, 'utf16le'), 1],
+    ['a binary file', Buffer.from([0x50, 0x4b, 3, 4, 0x14, 0, 0xff]), 1],
+  ])('%s is refused at its line', async (_name, bytes, line) => {
+    await expect(read(bytes, 'tasks.md')).rejects.toThrow(`${line}: the text is not valid UTF-8; save it as UTF-8`);
   });
 });
 

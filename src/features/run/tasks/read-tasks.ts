@@ -5,6 +5,7 @@
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { isAbsolute, join, relative, resolve } from 'node:path';
+import { decodeText, EncodingError, NOT_UTF8, SAVE_AS_UTF8 } from '../../../core/kernel/decode-text.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import type { ReadOptions } from './core/draft.ts';
 import type { Folder } from './core/folder.ts';
@@ -12,7 +13,6 @@ import type { ParsedTasks, TaskProblem } from './core/task-file.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import type { RunRequest } from '../types.ts';
-import { decodeText } from './decode-text.ts';
 import { readFolder } from './task-folder.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 
@@ -165,24 +165,27 @@ async function readBounded(source: string | AsyncIterable<Buffer | string>): Pro
   return Buffer.concat(chunks);
 }
 
-/** Parses a task file in any supported format and encoding. */
+/** Parses a task file in any supported format. */
 export async function parseTaskFile(
   bytes: Buffer,
   fileName: string,
   otherIds: readonly string[] = [],
   options: ReadOptions = {},
 ): Promise<ParsedTasks> {
-  const parseFailure = (what: string, todo: string): ParsedTasks => ({ ok: false, problems: [{ line: 0, what, todo }] });
+  const parseFailure = (line: number, what: string, todo: string): ParsedTasks => ({
+    ok: false,
+    problems: [{ line, what, todo }],
+  });
   if (bytes.length > BYTES_MAX) {
-    return parseFailure(`the file has ${bytes.length} bytes, more than ${BYTES_MAX}`, 'split it into several runs');
+    return parseFailure(0, `the file has ${bytes.length} bytes, more than ${BYTES_MAX}`, 'split it into several runs');
   }
-  const decoded = decodeText(bytes);
-  if (decoded === null) {
-    return parseFailure('the file is not text in UTF-8 or UTF-16', 'save it as UTF-8 text, or export it as CSV');
+  let text: string;
+  try {
+    text = decodeText(bytes, fileName);
+  } catch (error) {
+    if (!(error instanceof EncodingError)) throw error;
+    return parseFailure(error.line, NOT_UTF8, `${SAVE_AS_UTF8}. Export a spreadsheet as "CSV UTF-8"`);
   }
   const [{ parseTasks }, { readCsv }] = await Promise.all([import('./core/task-file.ts'), import('./task-csv.ts')]);
-  const { text, encoding } = decoded;
-  const parsed = parseTasks(text, fileName, readCsv, otherIds, options);
-  if (!parsed.ok || encoding !== 'windows-1252') return parsed;
-  return { ...parsed, notes: [`${fileName} is not valid UTF-8 and is read as Windows-1252`, ...parsed.notes] };
+  return parseTasks(text, fileName, readCsv, otherIds, options);
 }

@@ -1,10 +1,10 @@
 /** Finds and reads the Markdown files of a folder of tasks, and of its subfolders. */
 import { type Dirent, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
+import { decodeText, EncodingError, SAVE_AS_UTF8 } from '../../../core/kernel/decode-text.ts';
 import { type State, TASKS_MAX } from './core/draft.ts';
 import type { Folder, FolderFile } from './core/folder.ts';
 import type { TaskProblem } from './core/task-file.ts';
-import { decodeText } from './decode-text.ts';
 
 const FILES_MAX = 2 * TASKS_MAX;
 const BYTES_MAX = 32 * 1024 * 1024;
@@ -90,11 +90,12 @@ function readFiles(path: string, found: readonly Found[]): FolderFile[] | null {
       const entry = file.problem === undefined ? statSync(join(path, file.name)) : null;
       if (entry?.isFile() === false) continue;
       if ((size += entry?.size ?? 0) > BYTES_MAX) return null;
-      const text = entry === null ? '' : decodeText(readFileSync(join(path, file.name)))?.text;
-      const problem = { what: 'the file is not text in UTF-8 or UTF-16', todo: 'save it as UTF-8 text' };
-      files.push(text === undefined ? { ...file, text: '', problem } : { ...file, text });
+      files.push({ ...file, text: entry === null ? '' : decodeText(readFileSync(join(path, file.name)), 'the file') });
     } catch (error) {
-      files.push({ ...file, text: '', problem: cannotOpen(error) });
+      // Without its state, the file of a finished task is reported too. Other tasks may depend on its id.
+      if (error instanceof EncodingError)
+        files.push({ ...file, state: null, text: '', problem: { what: error.what, todo: SAVE_AS_UTF8 } });
+      else files.push({ ...file, text: '', problem: cannotOpen(error) });
     }
   }
   return files;

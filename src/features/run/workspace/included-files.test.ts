@@ -34,6 +34,7 @@ const access = async (repository) => (await withIncludedFiles(undefined, reposit
 it.each([
   ['.env\n', ['.env', 'api/.env']],
   ['/.env', ['.env']],
+  [Buffer.from('\uFEFF/.env', 'utf16le'), ['.env']],
   ['\uFEFF.env*  \r\n# a comment\r\n\r\n!*.production\r\n', ['.env', 'api/.env']],
   ['.claude/\n', ['.claude/skills/a/SKILL.md']],
   ['untracked.txt\nmissing\n', []],
@@ -49,9 +50,9 @@ it('keeps the patterns that the run started with', async () => {
   expect(await grantedFiles(repository, planned)).toEqual(['.env']);
 });
 
-it('refuses a file in UTF-16', async () => {
-  const { problem } = await withIncludedFiles(undefined, project(Buffer.from('\uFEFF.env', 'utf16le')));
-  expect(problem.what).toBe('.worktreeinclude is not UTF-8 text');
+it('refuses a file that is not UTF-8', async () => {
+  const { problem } = await withIncludedFiles(undefined, project(Buffer.from('.env\ngröße', 'latin1')));
+  expect(problem.what).toBe('line 2 of .worktreeinclude is not valid UTF-8');
 });
 
 it("names a preset's settings that stay behind, with a command that brings them along", async () => {

@@ -1,6 +1,7 @@
 /** Adds the patterns of `.worktreeinclude` to a run's grants, and names an agent's git-ignored settings that no grant brings along. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { decodeText, EncodingError, SAVE_AS_UTF8 } from '../../../core/kernel/decode-text.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
@@ -19,11 +20,16 @@ export async function withIncludedFiles(
   repository: string,
 ): Promise<Outcome<work.Access | undefined>> {
   const path = join(repository, FILE);
-  const text = entryAt(path) === null ? '' : new TextDecoder().decode(await readFile(path));
+  let text: string;
+  try {
+    text = entryAt(path) === null ? '' : decodeText(await readFile(path), FILE);
+  } catch (error) {
+    if (!(error instanceof EncodingError)) throw error;
+    return refuse({ kind: 'usage', what: error.what, next: SAVE_AS_UTF8 });
+  }
   // Git ignores a trailing space unless it is escaped.
   const lines = text.split(/\r?\n/).map((line) => line.replace(/(?<!\\) +$/, ''));
   const included = lines.filter((line) => line !== '' && !line.startsWith('#'));
-  if (text.includes('\0')) return refuse({ kind: 'usage', what: `${FILE} is not UTF-8 text`, next: 'save it as UTF-8' });
   if (included.length > PATTERNS_MAX || included.some((line) => line.length > PATTERN_LENGTH_MAX)) {
     const what = `${FILE} may have ${PATTERNS_MAX} patterns of ${PATTERN_LENGTH_MAX} characters each`;
     return refuse({ kind: 'usage', what, next: 'shorten it' });

@@ -1,5 +1,6 @@
 /** A master key, read from an environment variable or a file, that wraps (encrypts) the data keys of a fleet. */
 import { readFileSync } from 'node:fs';
+import { decodeText } from '../../../core/kernel/decode-text.ts';
 import { errorMessage, SkeinError } from '../../../core/kernel/errors.ts';
 import { StreamKey } from './stream-key.ts';
 
@@ -21,7 +22,7 @@ export function localMasterKey(source: string): { wrap(key: Uint8Array): string;
 
 function readKey(source: string, place: string): string {
   try {
-    const text = source.startsWith('env:') ? process.env[place] : readFileSync(place, 'utf8');
+    const text = source.startsWith('env:') ? process.env[place] : decodeText(readFileSync(place), place);
     if (text === undefined) throw new Error('the variable is not set');
     return text.trim();
   } catch (error) {

@@ -14,6 +14,7 @@
 import { createPublicKey, sign, verify } from 'node:crypto';
 import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { decodeText } from '../../../core/kernel/decode-text.ts';
 import { hex, SkeinError, StorageError } from '../../../core/kernel/index.ts';
 import type { Action } from '../../../core/ports/index.ts';
 import { KeysError } from '../../../core/ports/keys.ts';
@@ -70,7 +71,7 @@ export async function readPolicySources(folder: string): Promise<ReadSources> {
     try {
       const path = join(folder, name);
       if (statSync(path).size > FILE_BYTES_MAX) throw new Error(`it is larger than ${FILE_BYTES_MAX} bytes`);
-      return readFileSync(path, 'utf8');
+      return decodeText(readFileSync(path), 'the file');
     } catch (error) {
       problems.push(`${name}: ${(error as Error).message}`);
       return '';

@@ -7,6 +7,7 @@
  */
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
+import { decodeText } from '../../../core/kernel/decode-text.ts';
 import type { Outcome, Problem } from '../../../platform/index.ts';
 import { catalogue, system } from '../../../core/contracts/index.ts';
 import {
@@ -143,7 +144,7 @@ async function loadComparedSchema(registry: ContractRegistry, word: string, surf
   try {
     const bytes = await readFile(resolve(surface.cwd, word));
     if (bytes.length > FILE_BYTES_MAX) return missing(`${word} is larger than 1 MiB`);
-    read = JSON.parse(bytes.toString('utf8'));
+    read = JSON.parse(decodeText(bytes, word));
   } catch (error) {
     return missing(`cannot read ${word}: ${(error as Error).message}`);
   }

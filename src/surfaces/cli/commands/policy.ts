@@ -7,8 +7,9 @@
  * - A *guardrail pack* is a named set of rules. Its owner must review it regularly.
  * - A *case* is a test: a request with its expected decision.
  */
-import { readFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
+import { EncodingError } from '../../../core/kernel/decode-text.ts';
+import { readText } from '../../shared/text-file.ts';
 import type { StoredPolicy } from '../../../operations/index.ts';
 import { findProjectRoot } from '../../../platform/home-location.ts';
 import type {
@@ -226,7 +227,7 @@ async function grantOrAccept(
   if (key == null || (subcommand === 'grant' ? to : principal) == null) {
     throw usageError(`policy ${subcommand} needs --key FILE and ${subcommand === 'grant' ? '--to KEY' : '--as PRINCIPAL'}`);
   }
-  const givenCapability = file === undefined ? null : await readCapability(resolve(surface.cwd, file));
+  const givenCapability = file === undefined ? null : readCapability(resolve(surface.cwd, file));
   if (givenCapability === 'none' || (subcommand === 'accept' && givenCapability === null)) {
     throw usageError(`${file === undefined ? 'policy accept requires' : `${file} is not`} a capability file`);
   }
@@ -259,11 +260,12 @@ async function grantOrAccept(
 }
 
 /** Returns 'none' if the file cannot be read or is not a capability. */
-async function readCapability(path: string): Promise<CapabilityFile | 'none'> {
+function readCapability(path: string): CapabilityFile | 'none' {
   try {
-    const read = JSON.parse(await readFile(path, 'utf8')) as CapabilityFile;
+    const read = JSON.parse(readText(path)) as CapabilityFile;
     return read.schema === 'skein.capability.v1' && Array.isArray(read.chain) ? read : 'none';
-  } catch {
+  } catch (error) {
+    if (error instanceof EncodingError) throw error;
     return 'none';
   }
 }
@@ -320,7 +322,7 @@ async function readTestCases(file: string, surface: Surface): Promise<Outcome<re
     return { ok: false, problem: { kind, what, details, next } };
   };
   try {
-    const json = JSON.parse(await readFile(resolve(surface.cwd, file), 'utf8')) as unknown;
+    const json = JSON.parse(readText(resolve(surface.cwd, file))) as unknown;
     const read = readCases([{ file, json }], surface.now());
     if (read.ok) return { ok: true, value: read.cases };
     return failed(

@@ -4,6 +4,7 @@
  */
 import { resolve } from 'node:path';
 import { text as readBody } from 'node:stream/consumers';
+import { readText } from '../../shared/text-file.ts';
 import { StoreError } from '../../../core/ports/store.ts';
 import type { LedgerReport } from '../../../features/run/index.ts';
 import type { Verification } from '../../../operations/index.ts';
@@ -12,7 +13,6 @@ import { getObject, isObjectUrl, putObject } from '../../../operations/object-st
 import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode, Surface } from '../../shared/surface.ts';
-import { readText } from '../fleet/text-file.ts';
 
 /** Whether the ledger's own entries are intact. Findings that a stored record or blob does not match the ledger are ignored. */
 export function isLedgerSound({ findings }: LedgerReport): boolean {

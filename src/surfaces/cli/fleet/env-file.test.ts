@@ -31,3 +31,10 @@ it('keeps a long run of spaces inside a value, and drops those around it', () =>
   expect(load(`${spaces}ENV_TEST_WIDE${spaces}=${spaces}a${spaces}b${spaces}\r\n`)).toEqual([]);
   expect(process.env.ENV_TEST_WIDE).toBe(`a${spaces}b`);
 });
+
+it('refuses a .env file that is not UTF-8, and loads none of it', () => {
+  const directory = temporaryDirectory('env');
+  writeFileSync(join(directory, '.env'), 'ENV_TEST_PLAIN=a\nENV_TEST_PASSWORD=größe\n', 'latin1');
+  expect(applyEnvFiles([], directory).problem.what).toBe(`line 2 of ${join(directory, '.env')} is not valid UTF-8`);
+  expect(process.env.ENV_TEST_PLAIN).toBeUndefined();
+});

@@ -1,10 +1,11 @@
 /** Loads `.env` files into this process's environment. Variables that the process was started with take precedence. */
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { EncodingError, SAVE_AS_UTF8 } from '../../../core/kernel/decode-text.ts';
+import { readText } from '../../shared/text-file.ts';
 import { errorMessage } from '../../../core/kernel/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { refuse } from '../../../platform/problem.ts';
-import { readText } from './text-file.ts';
 
 /**
  * Matches `[export] NAME=VALUE [# comment]`. Its groups are the name, then the value in double quotes, single quotes, backticks
@@ -36,6 +37,7 @@ export function applyEnvFiles(named: readonly string[], cwd: string): Outcome<re
       if (isDefault && (statSync(path, { throwIfNoEntry: false })?.isDirectory() ?? true)) continue;
       for (const [name, value] of parse(readText(path), path)) variables.set(name, value);
     } catch (error) {
+      if (error instanceof EncodingError) return refuse({ kind: 'usage', what: error.what, next: SAVE_AS_UTF8 });
       const what = `the environment file ${path} cannot be read: ${errorMessage(error)}`;
       if (!isDefault) return refuse({ kind: 'missing', what, next: 'correct --env-file or SKEIN_ENV_FILE' });
       warnOnce(what);
@@ -64,7 +66,6 @@ function parse(text: string, path: string): [string, string][] {
     const [matched, name, doubleQuoted, singleQuoted, backquoted, unquoted] = ASSIGNMENT.exec(text) ?? LINE.exec(text)!;
     if (name !== undefined) {
       const value = doubleQuoted?.replaceAll('\\n', '\n') ?? singleQuoted ?? backquoted ?? unquoted!.trimEnd();
-      if (value.includes('\uFFFD')) warn(`is not UTF-8, so characters of ${name} are replaced`);
       if (/^["'`“‘]/.test(unquoted ?? '')) warn(`has no matching straight quotes, so the quote is part of ${name}`);
       entries.push([name, value]);
     } else if (!/^\s*(?:#|$)/.test(matched)) {

@@ -2,8 +2,8 @@
  * Helpers for the commands that talk to a running fleet. They find the fleet, read the command's arguments, and report the
  * fleet's errors.
  */
-import { isUtf8 } from 'node:buffer';
 import { buffer as readAll } from 'node:stream/consumers';
+import { decodeText, EncodingError, SAVE_AS_UTF8 } from '../../../core/kernel/decode-text.ts';
 import type { QueueingConnection } from '../../../features/fleet/backlog/client.ts';
 import type { FleetConnection } from '../../../features/fleet/client/connection.ts';
 import { aMessageId } from '../../../features/fleet/engine/client/send-options.ts';
@@ -75,31 +75,16 @@ export async function withFleet(
 
 /** Parses a JSON argument, or standard input if the argument is `-`. */
 export async function jsonArgument(word: string): Promise<Outcome<unknown>> {
-  const text = word === '-' ? decodeJson(await readAll(process.stdin)) : word;
-  if (text === null) {
-    return usage(
-      'the data on standard input is not UTF-8 or UTF-16',
-      'convert it, for example with iconv -f windows-1252 -t utf-8',
-    );
-  }
   try {
+    const text = word === '-' ? decodeText(await readAll(process.stdin), 'standard input') : word;
     return { ok: true, value: copyJson(parseExactJson(text), 'the value') };
   } catch (error) {
+    if (error instanceof EncodingError) return usage(error.what, SAVE_AS_UTF8);
     return usage(
       `the data cannot be sent: ${errorMessage(error)}`,
       `pass JSON, quoted for the shell: '{"name":"Ada"}' or '"yes"'`,
     );
   }
-}
-
-/**
- * Decodes UTF-8, or UTF-16 with a byte order mark, which PowerShell's `>` writes. Returns null for other encodings, which could
- * only be guessed.
- */
-function decodeJson(bytes: Buffer): string | null {
-  const mark = bytes.subarray(0, 2).toString('hex');
-  if (mark === 'fffe' || mark === 'feff') return new TextDecoder(mark === 'fffe' ? 'utf-16le' : 'utf-16be').decode(bytes);
-  return isUtf8(bytes) ? new TextDecoder().decode(bytes) : null;
 }
 
 export function messageId(word: string | undefined, command: string): Outcome<string> {

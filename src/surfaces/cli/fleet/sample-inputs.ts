@@ -1,5 +1,5 @@
 /** The inputs of `skein simulate` and `skein soak`: read from a file, or generated from the fleet's contracts. */
-import { readFile } from 'node:fs/promises';
+import { readText } from '../../shared/text-file.ts';
 import type { FleetDefinition } from '../../../features/fleet/index.ts';
 import { generateInputs, type SimulatedInput } from '../../../features/fleet/testing/compare.ts';
 import { parseExactJson } from '../../../core/kernel/exact-json.ts';
@@ -35,23 +35,20 @@ function generated(definition: FleetDefinition, count: number): Outcome<readonly
 }
 
 /** One `{ "type": ..., "data": ... }` per line. The type may be left out if the fleet accepts only one. */
-async function readInputs(
+function readInputs(
   { inputs, offers }: FleetDefinition,
   path: string,
   { command, fill }: InputSource,
-): Promise<Outcome<readonly SimulatedInput[]>> {
+): Outcome<readonly SimulatedInput[]> {
   let text: string;
   try {
-    text = await readFile(path, 'utf8');
+    text = readText(path);
   } catch (error) {
     return refuse({ kind: 'missing', what: `cannot read ${path}: ${errorMessage(error)}`, next: `skein help ${command}` });
   }
   const accepted = [...inputs, ...offers];
   const found: SimulatedInput[] = [];
-  for (const [index, line] of text
-    .replace(/^\uFEFF/, '')
-    .split('\n')
-    .entries()) {
+  for (const [index, line] of text.split('\n').entries()) {
     if (line.trim() === '') continue;
     try {
       const { type, data } = parseExactJson(line) as { readonly type?: unknown; readonly data?: unknown };

@@ -1,6 +1,7 @@
 /** Edits one job in `skein.yaml`, and offers a person to leave out a job that has stopped a run. */
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { fromUtf8 } from '../../../core/kernel/bytes.ts';
 import type { Jobs } from '../../../features/run/config/jobs.ts';
 import { jobYaml, withJobEntry } from '../../../features/run/config/write-jobs.ts';
 import type { RunView } from '../../../features/run/index.ts';
@@ -49,7 +50,7 @@ async function editFile(path: string, name: string, entry: Jobs[string]): Promis
     return new Uint8Array();
   });
   // Bytes that are not UTF-8 would be lost in writing the text back.
-  const edited = withJobEntry(new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes), name, entry);
+  const edited = withJobEntry(fromUtf8(bytes), name, entry);
   if (!edited.ok) return edited.problem;
   await writeFile(path, edited.value);
   return null;

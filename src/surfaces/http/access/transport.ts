@@ -1,7 +1,8 @@
 /** How other machines reach the server: its public URL and its certificate. */
 import { X509Certificate } from 'node:crypto';
-import { readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
+import { EncodingError } from '../../../core/kernel/decode-text.ts';
+import { readText } from '../../shared/text-file.ts';
 import { InvalidOptionError, errorMessage } from '../../../core/kernel/index.ts';
 import { type GuardOptions, isLoopback } from '../../../platform/index.ts';
 
@@ -73,8 +74,9 @@ export function secureUrl(text: string, setting: string): URL {
 
 export function readSetting(path: string, setting: string): string {
   try {
-    return readFileSync(path, 'utf8');
+    return readText(path);
   } catch (error) {
+    if (error instanceof EncodingError) throw new InvalidOptionError(`${setting}: ${error.message}`);
     throw new InvalidOptionError(`${setting}: cannot read ${path} (${(error as NodeJS.ErrnoException).code})`);
   }
 }

@@ -8,6 +8,7 @@
 import { createHash } from 'node:crypto';
 import { readFile, writeFile } from 'node:fs/promises';
 import { extname, isAbsolute, join } from 'node:path';
+import { decodeText, EncodingError } from '../../../../core/kernel/decode-text.ts';
 import { programArgv } from '../programs/program-paths.ts';
 import { withoutLintIgnored } from '../programs/lint-ignores.ts';
 import { literalClaim, formatCount, openProbe, buildTask } from '../programs/probe.ts';
@@ -139,8 +140,9 @@ async function loadRuleSource(argument: string): Promise<RuleSource | null> {
   return null;
 }
 
-function readRuleFile(path: string): Promise<string | null> {
-  return readFile(isAbsolute(path) ? path : join(question.workspace, path), 'utf8').catch(() => null);
+async function readRuleFile(path: string): Promise<string | null> {
+  const bytes = await readFile(isAbsolute(path) ? path : join(question.workspace, path)).catch(() => null);
+  return bytes === null ? null : decodeText(bytes, path);
 }
 
 /** Keeps only the requested rule, so that the agent and the judge see no others. */
@@ -301,4 +303,7 @@ function groupIntoTasks(changes: readonly Change[], job: Pick<CodemodJob, 'kind'
   return groups;
 }
 
-await main();
+await main().catch((error: unknown) => {
+  if (!(error instanceof EncodingError)) throw error;
+  note(`codemod: ${error.message}`);
+});

@@ -6,6 +6,7 @@
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, rename, rmdir, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
+import { decodeText, EncodingError, SAVE_AS_UTF8 } from '../../../../core/kernel/decode-text.ts';
 import { refuse } from '../../../../platform/problem.ts';
 import type { Outcome } from '../../../../platform/types.ts';
 import { direct } from '../../../../runtime/embedded/exec.ts';
@@ -80,10 +81,10 @@ export function listSkills(site: LessonSite): Promise<Outcome<SkillList>> {
 export function readSkill({ path }: Skill): Promise<Outcome<string>> {
   return withFileErrors(async () => {
     try {
-      return { ok: true, value: new TextDecoder('utf-8', { fatal: true }).decode(await readFile(path)) };
+      return { ok: true, value: decodeText(await readFile(path), path) };
     } catch (error) {
-      if (!(error instanceof TypeError)) throw error;
-      return refuse({ kind: 'missing', what: `${path} is not UTF-8 text`, next: 'save it as UTF-8' });
+      if (!(error instanceof EncodingError)) throw error;
+      return refuse({ kind: 'missing', what: error.what, next: SAVE_AS_UTF8 });
     }
   });
 }

@@ -145,7 +145,9 @@ function parseFailure(line: number, what: string, todo: string): ParsedTasks {
 }
 
 function normalizeText(text: string): string {
-  return withoutEscapes(text.replace(/^\uFEFF+/, '').replace(/\r{1,2}\n|\r/g, '\n'));
+  // `copy a+b` on Windows ends a file with Ctrl-Z.
+  const content = text.endsWith('\u001A') ? text.slice(0, -1) : text;
+  return withoutEscapes(content.replace(/^\uFEFF+/, '').replace(/\r{1,2}\n|\r/g, '\n'));
 }
 
 /**

@@ -6,7 +6,7 @@ import type { Problem } from '../../../../platform/types.ts';
 import { writeAtomic } from '../../../../runtime/embedded/atomic-file.ts';
 import { repositoryPlaces } from '../../../../runtime/embedded/index.ts';
 import { type Assignment, type DraftJob, draftWithAgent } from './draft-with-agent.ts';
-import { type Output, type Spec, writeOutput } from './files.ts';
+import { type Output, writeOutput } from './files.ts';
 import { draftFileName, draftingText, SPEC_FILE, validateDraft } from './instructions.ts';
 import type { PlanDraft } from './types.ts';
 
@@ -16,7 +16,11 @@ interface TaskFile {
   readonly notes: readonly string[];
 }
 
-export async function draftTaskFile(job: Omit<DraftJob<TaskFile>, 'assignment'>, spec: Spec, output: Output): Promise<PlanDraft> {
+export async function draftTaskFile(
+  job: Omit<DraftJob<TaskFile>, 'assignment'>,
+  spec: string,
+  output: Output,
+): Promise<PlanDraft> {
   const { repository, checks } = job.prepared;
   const copy = join(repositoryPlaces(repository).home, 'drafts', `${job.run}.${output.format}`);
   let kept: string | null = null;
@@ -25,8 +29,8 @@ export async function draftTaskFile(job: Omit<DraftJob<TaskFile>, 'assignment'>,
     activity: 'drafting',
     wanted: 'valid task list',
     file: draftFileName(output.format),
-    text: draftingText(spec.text, output.format, checks.map(({ command }) => command)), // prettier-ignore
-    inputs: { [SPEC_FILE]: spec.text },
+    text: draftingText(spec, output.format, checks.map(({ command }) => command)), // prettier-ignore
+    inputs: { [SPEC_FILE]: spec },
     async save(text) {
       await mkdir(dirname(copy), { recursive: true });
       await writeAtomic(copy, text);

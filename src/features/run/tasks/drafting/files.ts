@@ -6,10 +6,10 @@ import { constants, createReadStream } from 'node:fs';
 import { access, lstat, open, realpath, stat, writeFile } from 'node:fs/promises';
 import { basename, dirname, extname, resolve } from 'node:path';
 import type { Readable } from 'node:stream';
+import { decodeText, EncodingError, SAVE_AS_UTF8 } from '../../../../core/kernel/decode-text.ts';
 import { writeAtomic } from '../../../../runtime/embedded/atomic-file.ts';
 import { refuse } from '../../../../platform/problem.ts';
 import type { Outcome } from '../../../../platform/types.ts';
-import { decodeText } from '../decode-text.ts';
 import type { DraftFormat } from './instructions.ts';
 
 const BYTES_MAX = 4 * 1024 * 1024; // about a million tokens
@@ -21,12 +21,6 @@ const FORMATS: ReadonlyMap<string, DraftFormat> = new Map([
   ['.json', 'json'],
 ]);
 
-/** The user's specification, with warnings about how it was read. */
-export interface Spec {
-  readonly text: string;
-  readonly notes: readonly string[];
-}
-
 /** The task file to write. `force` allows replacing an existing file. */
 export interface Output {
   readonly path: string;
@@ -35,26 +29,23 @@ export interface Output {
 }
 
 /** Reads the specification from the path `from`, or from standard input if `from` is `-`. */
-export async function readSpec(cwd: string, from: string): Promise<Outcome<Spec>> {
+export async function readSpec(cwd: string, from: string): Promise<Outcome<string>> {
   const shown = from === '-' ? 'on standard input' : from;
-  const unusable = (why: string, next: string): Outcome<Spec> =>
+  const unusable = (why: string, next: string): Outcome<string> =>
     refuse({ kind: 'missing', what: `the specification ${shown} ${why}`, next });
-  let bytes: Buffer | null;
+  let text: string;
   try {
-    bytes = await readBounded(from === '-' ? process.stdin : createReadStream(resolve(cwd, from)));
+    const bytes = await readBounded(from === '-' ? process.stdin : createReadStream(resolve(cwd, from)));
+    if (bytes === null) return unusable(`has more than ${BYTES_MAX} bytes`, 'split it, and draft each part with its own --out');
+    if (bytes.toString('latin1', 0, 5) === '%PDF-') return unusable('is not text', 'export it as Markdown or plain text');
+    text = decodeText(bytes, from).replace(/\r{1,2}\n|\r/g, '\n');
   } catch (error) {
+    if (error instanceof EncodingError) return unusable(`is not text in UTF-8, at line ${error.line}`, SAVE_AS_UTF8);
     const { code, message } = error as NodeJS.ErrnoException;
     return unusable(code === 'ENOENT' ? 'does not exist' : `cannot be read: ${message}`, 'correct the path after --from');
   }
-  if (bytes === null) return unusable(`has more than ${BYTES_MAX} bytes`, 'split it, and draft each part with its own --out');
-  const decoded = bytes.subarray(0, 5).toString('latin1') === '%PDF-' ? null : decodeText(bytes);
-  if (decoded === null || decoded.text.includes('\0')) {
-    return unusable('is not text in UTF-8 or UTF-16', 'save or export it as Markdown or plain text');
-  }
-  const text = decoded.text.replace(/^\uFEFF+/, '').replace(/\r{1,2}\n|\r/g, '\n');
   if (text.trim() === '') return unusable('is empty', 'describe what should be built');
-  const notes = decoded.encoding === 'windows-1252' ? [`the specification is not valid UTF-8 and is read as Windows-1252`] : [];
-  return { ok: true, value: { text: `${text.trimEnd()}\n`, notes } };
+  return { ok: true, value: `${text.trimEnd()}\n` };
 }
 
 /** Checks that the task file can be written, before any money is spent. */
@@ -111,7 +102,10 @@ export async function readDraft(path: string): Promise<{ readonly text: string }
     if (!(await file.stat()).isFile()) return { error: `${name} is not a regular file` };
     const bytes = await readBounded(file.createReadStream({ autoClose: false }));
     if (bytes === null) return { error: `${name} has more than ${BYTES_MAX} bytes` };
-    return decodeText(bytes) ?? { error: `${name} is not text in UTF-8` };
+    return { text: decodeText(bytes, name) };
+  } catch (error) {
+    if (!(error instanceof EncodingError)) throw error;
+    return { error: error.message };
   } finally {
     await file.close();
   }

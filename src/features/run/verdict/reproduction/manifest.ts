@@ -1,4 +1,5 @@
 /** Reads the file in which the author of a reproduction describes its tests and the task's requirements. */
+import { decodeText, EncodingError } from '../../../../core/kernel/decode-text.ts';
 import type { work } from '../../../../core/contracts/index.ts';
 import { REPRODUCTION_MANIFEST } from '../../../../shared/agents/reproduction-prompt.ts';
 
@@ -20,9 +21,9 @@ export function parseManifest(content: Buffer | null): Manifest | string {
 
   let parsed: Partial<Record<keyof Manifest, unknown>> | null;
   try {
-    parsed = JSON.parse(content.toString('utf8').replace(/^\uFEFF/, '')) as typeof parsed;
-  } catch {
-    return `${REPRODUCTION_MANIFEST} is not valid JSON`;
+    parsed = JSON.parse(decodeText(content, REPRODUCTION_MANIFEST)) as typeof parsed;
+  } catch (error) {
+    return error instanceof EncodingError ? error.message : `${REPRODUCTION_MANIFEST} is not valid JSON`;
   }
 
   const { command = null, expect = null, nothing = null, requirements: listed = null } = parsed ?? {};

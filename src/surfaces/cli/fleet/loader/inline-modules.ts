@@ -3,8 +3,8 @@
  * named exports.
  */
 import { dirname } from 'node:path';
+import { readText } from '../../../shared/text-file.ts';
 import { isPlainObject, errorMessage } from '../../../../core/kernel/index.ts';
-import { readText } from '../text-file.ts';
 
 const quoted = (text: string): string => JSON.stringify(text);
 

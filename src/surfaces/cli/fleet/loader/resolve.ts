@@ -5,8 +5,8 @@
 import { isBuiltin, type ResolveFnOutput } from 'node:module';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { readText } from '../../../shared/text-file.ts';
 import { getField } from '../../../../core/kernel/index.ts';
-import { readText } from '../text-file.ts';
 import { isInstalled } from './sources.ts';
 import { isFile, mappedPaths, type TsConfig } from './tsconfig.ts';
 

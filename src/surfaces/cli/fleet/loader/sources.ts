@@ -5,8 +5,8 @@
 import { readFileSync } from 'node:fs';
 import { stripTypeScriptTypes } from 'node:module';
 import { dirname, extname, join } from 'node:path';
+import { readText } from '../../../shared/text-file.ts';
 import { getField } from '../../../../core/kernel/index.ts';
-import { readText } from '../text-file.ts';
 import { compile } from './compile.ts';
 import { commonJsGlobals } from './inline-modules.ts';
 import { ModuleText } from './module-text.ts';

@@ -3,8 +3,8 @@ import { readFileSync, realpathSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import jsTokens from 'js-tokens';
+import { readText } from '../../../shared/text-file.ts';
 import { getField, isPlainObject, errorMessage } from '../../../../core/kernel/index.ts';
-import { readText } from '../text-file.ts';
 
 export interface TsConfig {
   readonly path: string;

@@ -79,10 +79,12 @@ export async function treeOnDisk(directory: string): Promise<Tree> {
   const paths = new Set(treeFiles);
   return {
     treeFiles: treeFiles.toSorted(),
-    async readFile(path) {
+    async readFile(path, decode) {
       if (!paths.has(path)) return null;
       const file = await lstat(join(directory, path));
-      return file.isFile() && file.size <= TEXT_BYTES_MAX ? readFile(join(directory, path), 'utf8') : null;
+      if (!file.isFile() || file.size > TEXT_BYTES_MAX) return null;
+      const bytes = await readFile(join(directory, path));
+      return decode === undefined ? bytes.toString() : decode(bytes, path);
     },
   };
 }

@@ -1,6 +1,7 @@
 /** Reads the services of Docker Compose files, as far as Skein can stand in for them. */
 import { posix } from 'node:path';
 import { parseEnv } from 'node:util';
+import { decodeText, EncodingError } from '../../../../../core/kernel/decode-text.ts';
 import { table, type Table } from '../../../../../shared/workspace/environment/install/files.ts';
 import type { Tree } from '../detection/tree.ts';
 import { type DeclaredService, declareService } from './addresses.ts';
@@ -30,19 +31,32 @@ export function defaultComposeFiles({ treeFiles }: Tree, directory: string): str
   return main === undefined ? [] : [main, ...(override === undefined ? [] : [override])];
 }
 
-/** Later files add to earlier ones. `env` takes precedence over `.env`. Returns nothing if a file cannot be read. */
-export async function readComposeServices(tree: Tree, files: readonly string[], env: Variables): Promise<ComposeService[]> {
+/** Later files add to earlier ones. `env` takes precedence over `.env`. Returns a sentence if a file cannot be read. */
+export async function readComposeServices(
+  tree: Tree,
+  files: readonly string[],
+  env: Variables,
+): Promise<ComposeService[] | string> {
+  try {
+    return await readServices(tree, files, env);
+  } catch (error) {
+    if (!(error instanceof EncodingError)) throw error;
+    return error.message;
+  }
+}
+
+async function readServices(tree: Tree, files: readonly string[], env: Variables): Promise<ComposeService[] | string> {
   const directory = posix.dirname(files[0] ?? '');
   const envFile = ENV_FILES.map((name) => posix.join(directory, name)).find((path) => tree.treeFiles.includes(path));
   const readEnv = async (path: string | undefined): Promise<Variables> =>
-    parseEnv((path === undefined ? null : await tree.readFile(path)) ?? '') as Variables;
+    parseEnv((path === undefined ? null : await tree.readFile(path, decodeText)) ?? '') as Variables;
   const variables = { ...(await readEnv(envFile)), ...env };
   const fill = (value: unknown): string => interpolate(asText(value) ?? '', variables);
 
   const definitions = new Map<string, Table[]>();
   for (const file of files) {
     const read = await readYaml(tree, file);
-    if (typeof read === 'string') return [];
+    if (typeof read === 'string') return read;
     for (const [name, definition] of Object.entries(table(read.content.services))) {
       definitions.set(name, [...(definitions.get(name) ?? []), table(definition)]);
     }

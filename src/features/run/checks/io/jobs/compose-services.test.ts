@@ -13,7 +13,10 @@ for (const name of ['postgres', 'npm']) writeFileSync(join(bin, name), '#!/bin/s
 
 function detect(given, config = {}) {
   const files = { 'package.json': JSON.stringify({ scripts: { test: 'node --test' } }), ...given };
-  const readFile = async (path) => (typeof files[path] === 'object' ? stringify(files[path]) : (files[path] ?? null));
+  const readFile = async (path, decode = String) => {
+    if (Buffer.isBuffer(files[path])) return decode(files[path], path);
+    return typeof files[path] === 'object' ? stringify(files[path]) : (files[path] ?? null);
+  };
   return detectChecks(bin, { treeFiles: Object.keys(files), readFile }, config, bin);
 }
 
@@ -101,5 +104,14 @@ describe('the servers for development', () => {
     const urlWith = (DATABASE_URL) => agentJob(project, { DATABASE_URL }).env.DATABASE_URL;
     expect(urlWith('postgresql+psycopg://shop@localhost:5433/shop')).toBe('postgresql+psycopg://shop@localhost:{port:db}/shop');
     expect(urlWith('postgresql://staging.example.test/shop')).toContain('@127.0.0.1:{port:db}/');
+  });
+});
+
+describe('a file that is not UTF-8', () => {
+  const latin1 = Buffer.from('# a\n# Größe\n', 'latin1');
+  const files = { 'compose.yml': { services }, ...ci('docker compose up -d db', 'npm test') };
+
+  it.each(['.github/workflows/ci.yml', 'compose.yml', '.env'])('is named with its line: %s', async (file) => {
+    expect(JSON.stringify(await detect({ ...files, [file]: latin1 }))).toContain(`line 2 of ${file} is not valid UTF-8`);
   });
 });

@@ -5,7 +5,7 @@ import type { work } from '../../../../../core/contracts/index.ts';
 import { splitWords } from '../../../../../shared/agents/split-words.ts';
 import type { Tree } from '../detection/tree.ts';
 import { type DeclaredService, withOwnPorts } from './addresses.ts';
-import { expandVariables, stepName, type TranslatedJob, type Variables } from './ci/translation.ts';
+import { expandVariables, leftOutJob, stepName, type TranslatedJob, type Variables } from './ci/translation.ts';
 import { type ComposeService, defaultComposeFiles, readComposeServices } from './compose-files.ts';
 import { provideServices, type ServiceSite } from './job-services.ts';
 
@@ -31,6 +31,10 @@ export async function withComposeServices(job: TranslatedJob, tree: Tree): Promi
   for (const { run, directory = '', env, skip } of job.steps) {
     for (const [line, rest] of run.matchAll(COMPOSE_LINE)) {
       const services = await servicesStartedBy(rest!, directory, { ...job.env, ...env }, tree);
+      if (typeof services === 'string') {
+        if (skip === undefined) return leftOutJob(job.name, job.file, job.skip ?? services);
+        continue;
+      }
       if (services !== null) replaced.add(line);
       for (const service of skip === undefined ? (services ?? []) : []) started.set(service.name, service);
     }
@@ -60,6 +64,10 @@ export async function developmentServices(
   for (const file of files.toSorted((a, b) => rank(a) - rank(b))) {
     const defaults = defaultComposeFiles(tree, posix.dirname(file));
     const all = await readComposeServices(tree, defaults.includes(file) ? defaults : [file], {});
+    if (typeof all === 'string') {
+      site.notes.push(`agents and checks work without the services of ${file}: ${all}`);
+      continue;
+    }
     const servers = all.filter((each) => isServer(each) && each.isPublished && each.profiles.length === 0);
     if (servers.length === 0) continue;
 
@@ -74,8 +82,13 @@ function isServer({ service, isBuilt }: ComposeService): boolean {
   return service.kind !== 'command' && !isBuilt;
 }
 
-/** `line` follows `docker compose`. Returns null if the command needs Docker. */
-async function servicesStartedBy(line: string, directory: string, env: Variables, tree: Tree): Promise<ComposeService[] | null> {
+/** `line` follows `docker compose`. Returns null if the command needs Docker, and a sentence if a file cannot be read. */
+async function servicesStartedBy(
+  line: string,
+  directory: string,
+  env: Variables,
+  tree: Tree,
+): Promise<ComposeService[] | string | null> {
   const expanded = expandVariables(line, env);
   if (expanded.includes('$')) return null;
   const { values, positionals } = parseArgs({ args: splitWords(expanded) ?? [], options: OPTIONS, strict: false });
@@ -85,7 +98,9 @@ async function servicesStartedBy(line: string, directory: string, env: Variables
 
   const given = values.file?.map(String) ?? env.COMPOSE_FILE?.split(':');
   const files = given?.map((file) => posix.join(directory, file)) ?? defaultComposeFiles(tree, directory);
+  if (!files.every((file) => tree.treeFiles.includes(file))) return null;
   const all = await readComposeServices(tree, files, env);
+  if (typeof all === 'string') return all;
   const isEnabled = ({ profiles }: ComposeService): boolean =>
     profiles.length === 0 || profiles.some((profile) => values.profile?.includes(profile) === true);
 

@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto';
 import { readFile, realpath, stat } from 'node:fs/promises';
 import { join, relative } from 'node:path';
+import { decodeText, markedEncoding } from '../../../../../core/kernel/decode-text.ts';
 import type { work } from '../../../../../core/contracts/index.ts';
 import { isJson } from '../../../../../core/kernel/is-json.ts';
 import type { ExecResult } from '../../../../../runtime/embedded/exec.ts';
@@ -68,7 +69,7 @@ export async function watchSarif(
       for (const path of (await writtenFiles?.()) ?? []) {
         name = `report ${relative(paths.directory, path)}`;
         if ((await stat(path)).size > REPORT_BYTES_MAX) throw new Error(`it is larger than ${REPORT_BYTES_MAX / 2 ** 20} MiB`);
-        reports.push(readSarif(decode(await readFile(path)), cwd));
+        reports.push(readSarif(decodeText(await readFile(path), 'the report'), cwd));
       }
     } catch (error) {
       return { problem: `its SARIF ${name} cannot be used: ${normalizeText((error as Error).message, paths)}` };
@@ -174,16 +175,11 @@ function normalizeText(text: string, { directory, temp }: CheckoutPaths): string
 
 /** Extracts the report from stdout, without any text that a package manager or the scanner prints around it. */
 function printedReport(stdout: Uint8Array): string {
-  const text = plain(decode(stdout));
+  // Any check's output may come here, so invalid bytes are not refused.
+  const text = plain(new TextDecoder(markedEncoding(stdout)).decode(stdout));
   const objects = [...text.matchAll(/^\{.*\}(?=[ \t]*$)|^\{[ \t]*$[^]*?(?:^\}|(?![^]))/gm)].map(([object]) => object);
   const reports = objects.filter((object) => /"runs"\s*:/.test(object));
   // For any other layout, or several reports, pass the text on for the parser to accept or reject.
   const start = text.search(/^[ \t]*\{/m);
   return reports.length === 1 && isJson(reports[0]!) ? reports[0]! : start < 0 ? '' : text.slice(start);
-}
-
-/** SARIF is UTF-8, but PowerShell redirection writes UTF-16. The byte order mark is dropped. */
-function decode(bytes: Uint8Array): string {
-  const byteOrderMark = ((bytes[0] ?? 0) << 8) | (bytes[1] ?? 0);
-  return new TextDecoder(byteOrderMark === 0xfffe ? 'utf-16le' : byteOrderMark === 0xfeff ? 'utf-16be' : 'utf-8').decode(bytes);
 }

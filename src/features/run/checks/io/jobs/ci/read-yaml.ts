@@ -1,5 +1,6 @@
 /** Reads a YAML file of CI from a tree. */
 import { parseAllDocuments } from 'yaml';
+import { decodeText, EncodingError } from '../../../../../../core/kernel/decode-text.ts';
 import { table, type Table } from '../../../../../../shared/workspace/environment/install/files.ts';
 import type { Tree } from '../../detection/tree.ts';
 
@@ -15,7 +16,13 @@ const ALIASES_MAX = 10_000;
 
 /** Returns a sentence if the file cannot be read. GitLab's `!reference [a, b]` becomes `{ '!reference': [a, b] }`. */
 export async function readYaml(tree: Tree, file: string): Promise<YamlFile | string> {
-  const text = await tree.readFile(file);
+  let text: string | null;
+  try {
+    text = await tree.readFile(file, decodeText);
+  } catch (error) {
+    if (!(error instanceof EncodingError)) throw error;
+    return error.message;
+  }
   if (text === null) return `${file} does not exist`;
   if (text.length > TEXT_MAX) return `${file} is larger than ${TEXT_MAX / 1024} KiB`;
   try {
