@@ -53,11 +53,11 @@ test('the console guide works as written', async () => {
   });
 }, 300_000);
 
-test('the console prints a URL whose token opens the live stream', async () => {
+test('the console prints a URL whose token opens the API', async () => {
   const server = scratchProject({ git: true }).start('skein console');
   const [, origin, token] = await server.waitFor(/(http:\/\/127\.0\.0\.1:\d+)\/#k=([\w-]+)/);
-  expect((await fetch(`${origin}/live`)).status).toBe(401);
-  const stream = await fetch(`${origin}/live`, { headers: { authorization: `Bearer ${token}` } });
+  expect((await fetch(`${origin}/api/v1/runs`)).status).toBe(401);
+  const stream = await fetch(`${origin}/api/v1/runs`, { headers: { authorization: `Bearer ${token}` } });
   expect(stream.status).toBe(200);
   await stream.body!.cancel();
   await server.stop();

@@ -62,6 +62,4 @@ it('passes an encrypted scope through a relay that cannot read it', async () => 
   expect(await succeeds(project, 'skein memory recall launch --home ../desktop')).toContain('3 March');
   const { scopes } = JSON.parse(await succeeds(project, 'skein memory scopes --home ../relay'));
   expect(scopes).toContainEqual(expect.objectContaining({ name: scope, sealed: true, readable: false }));
-  const alias = JSON.parse(await succeeds(project, 'skein memory seal team'));
-  expect(alias).toMatchObject({ schema: 'skein.memory-sealed.v1', scope });
 });

@@ -67,7 +67,7 @@ it('the starter runs outside git, responds to an incident, and survives the kill
   ]);
   expect(health).toMatchObject([{ id: 'app', status: 'degraded', causes: ['disk'] }, { id: 'disk' }]);
   expect((await run(`${spawn} application`, 1)).details[0]).toContain('in use');
-  expect((await run('skein fleet retire preventiv', 2)).what).toContain('did you mean');
+  expect((await run('skein shards retire preventiv', 2)).what).toContain('did you mean');
 
   process.kill(spawned.find(({ name }) => name === 'preventive').pid, 'SIGKILL');
   while (!(await states()).includes('preventive-2 active')) await after(1000);

@@ -27,7 +27,6 @@ export async function startApiServer(
       home,
       env: surface.env,
       host,
-      plainRemote: command === 'console',
       hasLocalOwner: command === 'console',
       publicUrl: flags.text('public-url'),
       httpsCert: resolvedPath('https-cert'),

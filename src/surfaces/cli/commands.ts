@@ -31,8 +31,13 @@ export const GROUPS: readonly CommandGroup[] = [
 
 export const COMMANDS: Commands = Object.fromEntries(GROUPS.flatMap(({ commands }) => Object.entries(commands)));
 
-/** Maps the old name of a renamed command to its current name. */
-export const DEPRECATED_NAMES: ReadonlyMap<string, string> = new Map([['fleet', 'shards']]);
+/** The commands and flags that were removed, each with what to do instead. */
+export const REMOVED: ReadonlyMap<string, string> = new Map([
+  ['fleet', 'use skein shards'],
+  ['memory seal', 'use skein memory encrypt'],
+  ['approve --yes', 'leave out --yes: skein approve never asks for confirmation'],
+  ['reject --yes', 'leave out --yes: skein reject never asks for confirmation'],
+]);
 
 /** What `skein --help` shows; it must fit on a screen of 24 lines. */
 export const EVERYDAY: readonly { readonly title: string; readonly names: readonly string[] }[] = [

@@ -17,23 +17,23 @@ import { readSecurityOptions } from './cluster/security-variables.ts';
 type CommandTarget = Target & { readonly create?: boolean };
 type Operation<T> = (deployment: Deployment) => T | Promise<T>;
 
-/** Opens the selected deployment and calls `use` with it. `--fleet` must name a fleet in a cluster. */
+/**
+ * Opens the selected deployment and calls `use` with it. `--fleet` must name a fleet in a cluster, unless the
+ * target's `requiresCluster` is false.
+ */
 export async function operate<T>(flags: Parsed, surface: Surface, target: CommandTarget, use: Operation<T>): Promise<T> {
   if (flags.on('local') && flags.text('store') !== null) {
     throw new ProblemError({ kind: 'usage', what: '--local excludes --store', next: 'pass one of them' });
   }
-  return operateOnHistory(flags, surface, { ...target, requiresCluster: flags.text('fleet') !== null }, use);
-}
-
-/**
- * Like `operate`, but `--local` overrides `--store`, and `--fleet` may name an embedded fleet. The commands that read history
- * keep these more lenient rules for compatibility.
- */
-export function operateOnHistory<T>(flags: Parsed, surface: Surface, target: CommandTarget, use: Operation<T>): Promise<T> {
   const reach = flags.on('local') ? 'directory' : target.reach;
   const cluster = reach === 'directory' ? {} : clusterSettings(flags, surface);
   const location = { ...locationFromFlags(flags, surface), create: target.create ?? false, cluster };
-  return withDeployment(location, { ...target, reach, fleet: flags.text('fleet') ?? target.fleet ?? null }, use);
+  const named = flags.text('fleet');
+  return withDeployment(
+    location,
+    { requiresCluster: named !== null, ...target, reach, fleet: named ?? target.fleet ?? null },
+    use,
+  );
 }
 
 export function clusterSettings(flags: Parsed, surface: Surface): ClusterSettings {

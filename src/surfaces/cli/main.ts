@@ -7,18 +7,18 @@
  */
 import { EncodingError, SAVE_AS_UTF8 } from '../../core/kernel/decode-text.ts';
 import { hint } from '../../core/kernel/edit-distance.ts';
-import { type Parsed, parseFlags } from '../shared/flags.ts';
+import { checkSubcommandFlags, type Parsed, parseFlags } from '../shared/flags.ts';
 import { conclude, type ExitCode, fail, streamStyle, type Surface, wantsJson } from '../shared/surface.ts';
 import type { Problem } from '../../platform/index.ts';
-import { COMMANDS, DEPRECATED_NAMES, EVERYDAY, GROUPS, SUGGESTIONS } from './commands.ts';
+import { COMMANDS, EVERYDAY, GROUPS, REMOVED, SUGGESTIONS } from './commands.ts';
+import type { Command } from './help/command.ts';
 
 export async function main(args: readonly string[], surface: Surface): Promise<ExitCode> {
-  const [word = 'help', ...rest] = args;
-  const name = DEPRECATED_NAMES.get(word) ?? word;
+  const [name = 'help', ...rest] = args;
   const json = wantsJson(surface, args.includes('--json'));
   if (['help', '--help', '-h'].includes(name)) {
     const topic = rest.find((each) => !each.startsWith('-')) ?? 'help';
-    return help(DEPRECATED_NAMES.get(topic) ?? topic, surface, rest.includes('--all'));
+    return help(topic, surface, rest.includes('--all'));
   }
   if (['version', '--version', '-V', '-v'].includes(name)) {
     const { skein, node, platform } = surface.versions;
@@ -31,8 +31,13 @@ export async function main(args: readonly string[], surface: Surface): Promise<E
   if (!Object.hasOwn(COMMANDS, name)) return fail(surface, json, unknownCommand(name));
   const command = COMMANDS[name]!;
   const flags = parseFlags(name, rest, command.flags, command.argumentsMax);
-  if (!flags.ok) return fail(surface, json, flags.problem);
+  if (!flags.ok) {
+    const givenFlags = rest.filter((word) => word.startsWith('--')).map((word) => `${name} ${word}`);
+    return fail(surface, json, removedProblem(givenFlags) ?? flags.problem);
+  }
   if (flags.value.on('help')) return help(name, surface);
+  const misuse = subcommandProblem(name, command, flags.value);
+  if (misuse !== null) return fail(surface, json, misuse);
   try {
     const handler = await command.load();
     const commandResult = Promise.resolve().then(() => handler(flags.value, withSandboxFlag(surface, flags.value), COMMANDS));
@@ -53,10 +58,26 @@ function withSandboxFlag(surface: Surface, flags: Parsed): Surface {
   return { ...surface, openRuns: (cwd, options) => surface.openRuns(cwd, { ...options, sandbox: false }) };
 }
 
+/** A subcommand that is unknown, and was not removed, is left to the command's handler. */
+function subcommandProblem(name: string, { subcommands = [], flags }: Command, parsed: Parsed): Problem | null {
+  const known = subcommands.map(([form]) => form.split(' ')[0]!);
+  const [subcommand = known[0]] = parsed.words;
+  if (subcommand === undefined || known.length === 0) return null;
+  if (!known.includes(subcommand)) return removedProblem([`${name} ${subcommand}`]);
+  const checked = checkSubcommandFlags(name, subcommand, flags, parsed);
+  return checked.ok ? null : checked.problem;
+}
+
+function removedProblem(forms: readonly string[]): Problem | null {
+  const form = forms.find((each) => REMOVED.has(each));
+  return form === undefined ? null : { kind: 'usage', what: `skein ${form} was removed`, details: [], next: REMOVED.get(form)! };
+}
+
 function unknownCommand(name: string): Problem {
   const known = [...Object.keys(COMMANDS), 'help', 'version'];
   const suggestion = SUGGESTIONS.has(name) ? `; did you mean ${SUGGESTIONS.get(name)}?` : hint(name, known);
-  return { kind: 'usage', what: `unknown command "${name}"${suggestion}`, details: [], next: 'skein help --all' };
+  const what = `unknown command "${name}"${suggestion}`;
+  return removedProblem([name]) ?? { kind: 'usage', what, details: [], next: 'skein help --all' };
 }
 
 /** If the error says that data was written by a newer version of Skein, returns it as a problem. Otherwise returns null. */

@@ -4,7 +4,6 @@ import { getRequestListener } from '@hono/node-server';
 import { callHostsDirectly, createGuardedServer, type GuardOptions, isLoopback, listen } from '../../platform/index.ts';
 import { withoutBasePath } from './access/transport.ts';
 import { type AppOptions, createApp, type Mount } from './app.ts';
-import { mountConsoleRoutes } from './console-routes.ts';
 import { type ContextOptions, openContext } from './context.ts';
 import { ApiError } from './errors.ts';
 import { MemberEndpoint } from './member-endpoint.ts';
@@ -50,7 +49,7 @@ export async function serveApi(options: ServeOptions): Promise<ApiServer> {
     options.onError ??
     ((error: unknown) =>
       surface.stderr.write(`skein: a request failed: ${error instanceof Error ? error.stack : String(error)}\n`));
-  const app = await createApp(context, { ...options, routes, onError, mounts: [mountConsoleRoutes, ...mounts] });
+  const app = await createApp(context, { ...options, routes, onError, mounts });
   // Do not replace the global `Request` and `Response`, because a fleet's own code runs in this process.
   const handleRequest = getRequestListener((request, env) => app.fetch(request, env), { overrideGlobalObjects: false });
   const isProbe = (url: string | undefined): boolean => probes !== undefined && PROBE_PATHS.has(url);

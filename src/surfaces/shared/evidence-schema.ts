@@ -80,7 +80,7 @@ export const EvidenceJson = Type.Object(
       Type.Optional(Type.Array(Text)),
     ),
     verifiedByAuthor: described(
-      'For a verified change: true if it brings the tests that verify it. Absent if 0.4.0 checked it.',
+      'For a verified change: true if it brings the tests that verify it. Absent if that was not recorded.',
       Type.Optional(Type.Boolean()),
     ),
     reproduction: described(

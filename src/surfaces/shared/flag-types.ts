@@ -1,7 +1,6 @@
 /**
  * The types of the values of command-line flags. A flag declares its type, and `parseFlags` (in `flags.ts`) uses that to validate
- * and convert the value. Some types are nearly alike, such as `DATE` and `LENIENT_DATE`, because released commands accept
- * slightly different notations and must keep doing so.
+ * and convert the value.
  */
 
 export interface FlagType<T = unknown> {
@@ -21,28 +20,23 @@ export interface FlagType<T = unknown> {
   uniqueKey?(text: string): string;
 }
 
-/** A `notation` for `number` and `integer` that admits everything that `Number` reads, such as `1e3`, `0x10` and `.5`. */
-export const ANY_NOTATION = /^/;
-/** A `notation` that admits only digits, including leading zeros. */
-export const DIGITS = /^\d+$/;
-const NO_LEADING_ZEROS = /^(?:0|[1-9]\d*)$/;
 /** A decimal number with an optional sign and exponent. */
 export const DECIMAL = /^[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i;
 
 const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
-export function number(min: number, max: number, notation: RegExp = ANY_NOTATION): FlagType<number> {
+export function number(min: number, max: number): FlagType<number> {
   return {
     expected: `a number ${formatRange(min, max)}`,
     example: String(min),
     range: [min, max],
-    parse: (text) => (notation.test(text) && Number(text) >= min && Number(text) <= max ? Number(text) : null),
+    parse: (text) => (DECIMAL.test(text) && Number(text) >= min && Number(text) <= max ? Number(text) : null),
   };
 }
 
-export function integer(min: number, max: number, notation: RegExp = NO_LEADING_ZEROS): FlagType<number> {
+export function integer(min: number, max: number): FlagType<number> {
   return {
-    ...restrict(number(min, max, notation), Number.isInteger),
+    ...restrict(number(min, max), Number.isInteger),
     expected: `an integer ${formatRange(min, max)}`,
   };
 }
@@ -66,11 +60,6 @@ export function custom<T>(expected: string, example: string, parse: (text: strin
   return { expected, example, parse };
 }
 
-/** A number whose limits are given by its notation alone. */
-export function numberMatching(notation: RegExp, expected: string, example: string): FlagType<number> {
-  return custom(expected, example, (text) => (notation.test(text) ? Number(text) : null));
-}
-
 /** A copy of the type that also rejects the values for which `isValid` is false. */
 function restrict<T>(type: FlagType<T>, isValid: (value: T) => boolean): FlagType<T> {
   return {
@@ -84,9 +73,11 @@ function restrict<T>(type: FlagType<T>, isValid: (value: T) => boolean): FlagTyp
 
 export const COUNT = integer(1, 999_999);
 
-export const POSITIVE_NUMBER = custom('a positive number', '5', (text) => (Number(text) > 0 ? Number(text) : null));
+export const POSITIVE_NUMBER = custom('a positive number', '5', (text) =>
+  DECIMAL.test(text) && Number(text) > 0 ? Number(text) : null,
+);
 
-export const PORT: FlagType<number> = { ...integer(0, 65_535, /^\d{1,5}$/), expected: 'a port from 0 to 65535', example: '9464' };
+export const PORT: FlagType<number> = { ...integer(0, 65_535), expected: 'a port from 0 to 65535', example: '9464' };
 
 export interface Address {
   readonly host: string;
@@ -96,18 +87,11 @@ export interface Address {
 export const LOOPBACK = '127.0.0.1';
 
 /** `[HOST:]PORT`, with an IPv6 host in brackets. Without a host, only this machine can connect. */
-export const ADDRESS = address(/^(?:(?:\[(?<bracketed>[^\]]+)\]|(?<host>[^:]+)):)?(?<port>\d+)$/);
-
-/** Like `ADDRESS`, but the brackets of an IPv6 host are optional. */
-export const LENIENT_ADDRESS = address(/^(?:\[?(?<host>[^[\]]+)\]?:)?(?<port>\d+)$/);
-
-function address(notation: RegExp): FlagType<Address> {
-  return custom('PORT or HOST:PORT with a port from 0 to 65535', `${LOOPBACK}:4100`, (text) => {
-    const { bracketed, host, port: digits = '' } = notation.exec(text)?.groups ?? {};
-    const port = PORT.parse(digits);
-    return port === null ? null : { host: bracketed ?? host ?? LOOPBACK, port };
-  });
-}
+export const ADDRESS = custom<Address>('PORT or HOST:PORT with a port from 0 to 65535', `${LOOPBACK}:4100`, (text) => {
+  const [, bracketed, host, digits = ''] = /^(?:(?:\[([^\]]+)\]|([^:]+)):)?(\d+)$/.exec(text) ?? [];
+  const port = PORT.parse(digits);
+  return port === null ? null : { host: bracketed ?? host ?? LOOPBACK, port };
+});
 
 export const HTTP_URL = custom('an http or https URL', 'https://skein.example.com', (text) =>
   /^https?:$/.test(URL.parse(text)?.protocol ?? '') ? text : null,
@@ -137,11 +121,6 @@ export const DATE = custom('an ISO 8601 time with a zone', '2030-01-31T09:00Z', 
   // Check that the day exists, because `Date` would read 30 February as a day in March.
   return day !== undefined && !Number.isNaN(time) && new Date(day).toJSON().startsWith(day) ? time : null;
 });
-
-/** Like `DATE`, but the time and the zone are optional. */
-export const LENIENT_DATE = custom('an ISO 8601 time', '2026-01-31T12:00Z', (text) =>
-  /^\d{4}-\d\d-\d\d/.test(text) && !Number.isNaN(Date.parse(text)) ? Date.parse(text) : null,
-);
 
 /** A function that computes the target time from the current time, both in milliseconds since the epoch. */
 export type TargetTime = (now: number) => number;

@@ -20,13 +20,13 @@ export interface Flag {
   readonly default?: string;
   /** Values that shell completion suggests. Others are valid too; to restrict them, use `accepts` with `oneOf`. */
   readonly choices?: readonly string[];
+  /** The only subcommands that take this flag. Default: all. */
+  readonly subcommands?: readonly string[];
   /** The parser validates and converts the value with this type. Without a type, any text is passed to the command. */
   readonly accepts?: FlagType;
   /**
-   * Overrides `accepts` for particular subcommands. A null type turns validation off. The key is one of:
-   * - the command's first positional argument;
-   * - a prefix that ends in a slash, such as `halt/`, which matches every argument with that prefix;
-   * - `NO_SUBCOMMAND`, which matches a command line without positional arguments.
+   * Overrides `accepts` for particular subcommands. A null type turns validation off. The key is the command's first
+   * positional argument, or `NO_SUBCOMMAND`.
    */
   readonly acceptsIn?: Readonly<Record<string, FlagType | null>>;
   /**
@@ -49,6 +49,11 @@ export interface Flag {
 export const NO_SUBCOMMAND = '\0';
 
 export type Flags = Readonly<Record<string, Flag>>;
+
+/** Restricts shared flags to some subcommands of a command. */
+export function forSubcommands(flags: Flags, subcommands: readonly string[]): Flags {
+  return Object.fromEntries(Object.entries(flags).map(([name, flag]) => [name, { ...flag, subcommands }]));
+}
 
 export const COMMON: Flags = {
   json: { type: 'boolean', help: 'Print JSON, as when standard output is not a terminal' },
@@ -328,6 +333,8 @@ export interface Parsed {
   text(name: string): string | null;
   all(name: string): readonly string[];
   on(name: string): boolean;
+  /** The names of the flags that are given. */
+  readonly given: readonly string[];
   /** The value of a flag whose declared type yields a number, or null if the flag is not given. */
   number(name: string): number | null;
   /** The value as the flag's declared type converts it, or null if the flag is not given. */
@@ -413,6 +420,7 @@ export function parseFlags(command: string, args: readonly string[], flags: Flag
     ok: true,
     value: {
       words: positionals,
+      given: [...given.keys()],
       commandLine: (...more) => {
         const end = tokens.find(({ kind }) => kind === 'option-terminator')?.index ?? args.length;
         return ['skein', command, ...args.map(withoutLogin).toSpliced(end, 0, ...more)].map(shellWord).join(' ');
@@ -427,6 +435,16 @@ export function parseFlags(command: string, args: readonly string[], flags: Flag
   };
 }
 
+/** Refuses a flag that belongs to other subcommands, because this one would ignore it. */
+export function checkSubcommandFlags(command: string, subcommand: string, flags: Flags, parsed: Parsed): Outcome<null> {
+  for (const name of parsed.given) {
+    const owners = flags[name]?.subcommands;
+    if (owners === undefined || owners.includes(subcommand)) continue;
+    return usage(`skein ${command} ${subcommand} has no flag --${name}; it is for ${owners.join(', ')}`, `skein help ${command}`);
+  }
+  return { ok: true, value: null };
+}
+
 /** Writes out the value of each flag whose optional value was left out. The positions of the arguments stay the same. */
 function withImplicitValues(args: readonly string[], flags: Flags): string[] {
   const end = args.includes('--') ? args.indexOf('--') : args.length;
@@ -438,7 +456,7 @@ function withImplicitValues(args: readonly string[], flags: Flags): string[] {
 
 /** The type of a flag's value for this subcommand, or null if the value is not validated. */
 function declaredType({ accepts, acceptsIn = {} }: Flag, firstArgument: string | undefined): FlagType | null {
-  const key = firstArgument?.replace(/\/.*/s, '/') ?? NO_SUBCOMMAND;
+  const key = firstArgument ?? NO_SUBCOMMAND;
   return (Object.hasOwn(acceptsIn, key) ? acceptsIn[key] : accepts) ?? null;
 }
 

@@ -86,16 +86,16 @@ test('dlq retry --all retries every dead letter, of a running fleet and of a sto
   await first.settled();
   expect((await skein(first, ['dlq', 'drop', '--all'])).code).toBe(2);
   const retried = (how) => ({ code: 0, document: { retried: [1, 2, 3].map(() => ({ done: how })), failed: [] } });
-  expect(await skein(first, ['dlq', 'retry', '--all'])).toMatchObject(retried('handed-in'));
+  expect(await skein(first, ['dlq', 'retry', '--all', '--yes'])).toMatchObject(retried('handed-in'));
   await expect.poll(async () => (await first.status()).agents[0].given_up).toBe(6);
   await first.close();
 
-  expect(await skein(first, ['dlq', 'retry', '--all', '--run', 'desk'])).toMatchObject(retried('noted'));
+  expect(await skein(first, ['dlq', 'retry', '--all', '--yes', '--run', 'desk'])).toMatchObject(retried('noted'));
   isBroken = false;
   const second = await opened(definition, { home: first.home });
   await expect.poll(() => done.toSorted((a, b) => a - b)).toEqual([1, 2, 3]);
   await second.settled();
-  expect((await skein(second, ['dlq', 'retry', '--all'], true)).out).toContain('there are no dead letters');
+  expect((await skein(second, ['dlq', 'retry', '--all', '--yes'], true)).out).toContain('there are no dead letters');
 });
 
 test('skein explain shows the steps of the fleet that served a call, and not those of other callers', async () => {

@@ -18,7 +18,7 @@ describe('skein memory', () => {
     await annotate('opens a store for each verb');
     const [here, there] = [temporaryDirectory('here'), temporaryDirectory('there')];
     const [a, b] = [cliIn(here), cliIn(there)];
-    await a('seal', 'reef', '--member', (await b('card')).text.trim());
+    await a('encrypt', 'reef', '--member', (await b('card')).text.trim());
     await a('sync', there);
     await a('learn', 'read on the chart', '--fact', 'depth = 5 m', '--scope', 'reef');
     await b('learn', 'sounded', '--fact', 'depth = 7 m', '--scope', 'reef');

@@ -94,9 +94,9 @@ test.each(pairs(({ excludes }) => excludes?.flags))('skein $command: $name exclu
 
 const REFUSED = Symbol('refused');
 
-// These notations are released, so they are written out here and not derived from the table.
+// These notations are written out here, and not derived from the table.
 test.each([
-  ['mesh up --agents', { '1e3': 1000, '0x40': 64, '60.5': REFUSED }],
+  ['mesh up --agents', { '1e3': 1000, '0x40': REFUSED, '60.5': REFUSED }],
   ['mesh add --class', { c: 'C', G: REFUSED }],
   ['mesh act --quorum', { '7%': 0.07, '.5': 0.5, '1.0': 1, 3: REFUSED }],
   [
@@ -105,31 +105,31 @@ test.each([
   ],
   ['mesh act --timeout', { '0.1ms': 1, '2m': 120_000, 30: REFUSED, '0s': REFUSED, '1h': REFUSED }],
   ['mesh act --window', { 20: 20, '1s': 1000, 0: REFUSED }],
-  ['ask --minutes', { '.5': 0.5, Infinity, 0: REFUSED }],
-  ['ask --strategy', { priority_first: 'priority-first', direct: REFUSED }],
+  ['ask --minutes', { '.5': 0.5, Infinity: REFUSED, 0: REFUSED }],
+  ['ask --strategy', { 'priority-first': 'priority-first', priority_first: REFUSED, direct: REFUSED }],
   ['delegate --stages', { 'a, b': ['a', 'b'], 'a,,b': REFUSED }],
   ['send --delay', { '0s': 0, '1.5h': 5_400_000, '7d': 604_800_000, '1w': REFUSED }],
   ['send --at', { '1970-01-01T01:00+01:00': 0, '2099-02-30T09:00Z': REFUSED, '2099-01-31T09:00': REFUSED }],
   ['send --priority', { '-5': -5, '0x10': REFUSED }],
   ['send --attribute', { 'a=': ['a', ''], 'a=b=c': ['a', 'b=c'] }],
-  ['flow replay --from', { '1970-01-02': 86_400_000, '1970-13-01': REFUSED }],
+  ['flow replay --from', { '1970-01-02T00:00Z': 86_400_000, '1970-01-02': REFUSED }],
   ['flags set --percent', { '10%': 10, '1e1': 10, '.5': 0.5, '0x10': REFUSED }],
-  ['soak --minutes', { '.5': 0.5, '1e1': REFUSED }],
+  ['soak --minutes', { '.5': 0.5, '1e1': 10 }],
   ['soak --kills', { '007': 7, 1.5: REFUSED }],
-  ['up --partitions', { '012': REFUSED }],
+  ['up --partitions', { '012': 12 }],
   ['up --label', { 'a=': REFUSED }],
   [
     'up --listen',
     { '[::1]:80': { host: '::1', port: 80 }, 0: { host: '127.0.0.1', port: 0 }, '::1:80': REFUSED, 65536: REFUSED },
   ],
-  ['console --listen', { '[::1]:80': { host: '::1', port: 80 }, '::1:80': { host: '::1', port: 80 } }],
+  ['console --listen', { '[::1]:80': { host: '::1', port: 80 }, '::1:80': REFUSED }],
   ['simulate --only', { none: [], '0,3': [0, 3] }],
   ['simulate --without', { 'disk,': ['disk'], constructor: REFUSED }],
-  ['memory export --format', { md: 'markdown' }],
+  ['memory export --format', { markdown: 'markdown', md: REFUSED }],
   ['memory agreement --timeout', { [`${CONSENSUS_MS_MAX}ms`]: CONSENSUS_MS_MAX, [`${CONSENSUS_MS_MAX + 1}ms`]: REFUSED }],
   ['simulate --hosts', { [SIMULATION.hostsMax]: SIMULATION.hostsMax, [SIMULATION.hostsMax + 1]: REFUSED }],
   ['simulate --agents', { [SIMULATION.agentsMax]: SIMULATION.agentsMax, [SIMULATION.agentsMax + 1]: REFUSED }],
-])('skein %s still accepts its value formats', (line, cases) => {
+])('skein %s accepts its value formats', (line, cases) => {
   const read = (text) => {
     const parsed = parse([...line.split(' '), text]);
     return [text, parsed.ok ? parsed.value.value(line.split('--')[1]) : REFUSED];
@@ -146,21 +146,39 @@ test('a target time is an offset from now or a time of today, which may be in th
 });
 
 test.each([
-  'mesh status --agents x --listen x --class x --hours x',
-  'runs list --keep x --days x',
-  'operators list --needs x',
-  'policy check --last x --hours x',
-  'lease serve --clock-bound x',
-  'flow list --messages x --from x',
-  'resume halt/3 --listen x',
   'simulate --seed word',
   'simulate mesh --seed word',
   'run --agent ./mine.sh --goal ./goal.ts',
   'memory recall --scope collective/7',
   'soak --kills x --help',
-])('the parser leaves ignored and free-form values alone: skein %s', (line) => {
+])('the parser leaves free-form values alone: skein %s', (line) => {
   expect(parse(line.split(' ')).problem).toBeUndefined();
 });
+
+test.each([
+  ['mesh status --agents 60', 'skein mesh status has no flag --agents; it is for up'],
+  ['mesh --agents 60', 'skein mesh status has no flag --agents; it is for up'],
+  ['mesh calibrate --dry-run', 'skein mesh calibrate has no flag --dry-run'],
+  ['mesh calibrate --fleet shop', 'skein mesh calibrate has no flag --fleet'],
+  ['mesh heal sector 7 --dry-run', 'skein mesh sentence has no flag --dry-run'],
+  ['runs drop 1 --dry-run', 'skein runs drop has no flag --dry-run; it is for prune'],
+  ['policy check --last 5', 'it is for shadow'],
+  ['flow list --messages 5', 'it is for fuzz'],
+  ['resume halt/3 --max-cost 5', '--max-cost applies to resuming a run'],
+  ['verify --local --store postgres://127.0.0.1/none', '--local excludes --store'],
+])('skein %s refuses the flag that it would ignore', async (line, what) => {
+  const { code, out } = await skein(line.split(' '), { tty: 'none' }).done;
+  expect(code).toBe(2);
+  expect(JSON.parse(out).what).toContain(what);
+});
+
+test.each(FLAGS.filter(({ flag }) => flag.subcommands))(
+  'skein $command $name names existing subcommands',
+  ({ command, flag }) => {
+    const known = COMMANDS[command].subcommands.map(([form]) => form.split(' ')[0]);
+    expect([...known, 'sentence']).toEqual(expect.arrayContaining(flag.subcommands));
+  },
+);
 
 test("help shows a flag's numeric range for each subcommand, but only if the flag is declared to show it", async () => {
   const help = async (command) => (await skein(['help', command], { env: { NO_COLOR: '1' } }).done).out.replaceAll(/\s+/g, ' ');

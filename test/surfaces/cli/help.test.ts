@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { MESH_STRATEGIES } from '../../../src/compat/mesh/index.ts';
-import { COMMANDS, GROUPS, SUGGESTIONS } from '../../../src/surfaces/cli/commands.ts';
+import { COMMANDS, GROUPS, REMOVED, SUGGESTIONS } from '../../../src/surfaces/cli/commands.ts';
 import { resolveSettings } from '../../../src/surfaces/cli/config/config.ts';
 import { parseFlags, SCHEMAS } from '../../../src/surfaces/shared/index.ts';
 import { anchorOf } from '../../../tools/docs/check.ts';
@@ -43,9 +43,10 @@ test('flags, summaries and settings use the word "land" only for skein land', ()
   expect(texts.match(/.{20}(?<!skein )\bland(s|ed|ing)?\b/gi)).toBeNull();
 });
 
-test('skein fleet is still an alias of skein shards', async () => {
-  expect(await help('fleet')).toBe(await help('shards'));
-  expect((await skein(['fleet', 'spawnx']).done).err).toContain('did you mean spawn?');
+test.each([...REMOVED, ['help fleet', 'use skein shards']])('skein %s is a usage error that says: %s', async (line, next) => {
+  const { code, out } = await skein(line.split(' '), { tty: 'none' }).done;
+  expect(code).toBe(2);
+  expect(JSON.parse(out)).toMatchObject({ what: expect.stringContaining('was removed'), next });
 });
 
 test.each([...SUGGESTIONS])('skein %s suggests %s, which exists', async (word, meant) => {

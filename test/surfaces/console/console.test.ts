@@ -73,14 +73,12 @@ describe.skipIf(noChromium)('the console in a browser (chromium)', { timeout: 12
     await ui.see('halt/1', '.halted');
   });
 
-  it('refuses requests without the token or with a foreign Host header, and cannot lift a halt', async () => {
+  it('refuses requests without the token or with a foreign Host header, and cannot thaw the mesh', async () => {
     const { origin, hash } = new URL(api.url);
-    expect((await fetch(`${origin}/live`)).status).toBe(401);
+    expect((await fetch(`${origin}/api/v1/mesh`)).status).toBe(401);
     const headers = { authorization: `Bearer ${hash.slice('#k='.length)}`, 'content-type': 'application/json' };
-    const act = async (...args: string[]): Promise<unknown> =>
-      (await fetch(`${origin}/act`, { method: 'POST', headers, body: JSON.stringify({ args, plan: false }) })).json();
-    for (const verb of ['resume', 'thaw', 'run']) expect(await act(verb, 'halt/1')).toMatchObject({ ok: false });
-    expect(await act('halt', '--help')).toMatchObject({ ok: false });
+    const body = JSON.stringify({ command: 'thaw', target: 'mesh' });
+    expect((await fetch(`${origin}/api/v1/mesh/commands`, { method: 'POST', headers, body })).status).toBe(400);
     const status = await new Promise((resolve) => {
       send(`${origin}/`, { headers: { host: 'evil.example' } }, ({ statusCode }) => resolve(statusCode)).end();
     });

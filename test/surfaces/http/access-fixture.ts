@@ -84,7 +84,7 @@ export async function startServer({ yaml = null, files = {}, serve = {}, ...opti
   });
   const file = yaml === null ? null : join(cwd, 'access.yaml');
   const place = { home, host: '127.0.0.1' };
-  const access = await openAccess({ ...place, env: SECRET, plainRemote: false, file, log: (line) => log.push(line), ...options });
+  const access = await openAccess({ ...place, env: SECRET, file, log: (line) => log.push(line), ...options });
   const surface = { ...processSurface(), cwd };
   const served = await serveApi({ ...place, surface, port: 0, access, routes: [...ROUTES, decide], ...serve });
   return { ...served, home, log, decided };

@@ -32,21 +32,17 @@ test("a program's token has its own name and only its roles", async () => {
 });
 
 test.each([
-  ['skein up', {}, [403, 403, 403]],
-  ['skein console, which keeps its released routes', { plainRemote: true, host: '0.0.0.0' }, [403, 200, 200]],
-  ['a stated TLS proxy', { publicUrl: 'https://skein.example.com' }, [200, 200, 200]],
+  ['skein up', {}, [403, 403]],
+  ['skein console', { hasLocalOwner: true, host: '0.0.0.0' }, [403, 403]],
+  ['a stated TLS proxy', { publicUrl: 'https://skein.example.com' }, [200, 200]],
 ])('the API refuses plain HTTP from another machine unless a TLS proxy is declared: %s', async (_, options, statuses) => {
   const { origin, server, log } = await start(options);
   server.on('connection', (socket) => Object.defineProperty(socket, 'remoteAddress', { value: '192.0.2.7' }));
   const headers = { ...bearer(TOKEN), 'content-type': 'application/json' };
-  const answers = [
-    await ask(`${origin}/api/v1/me`, headers),
-    await ask(`${origin}/`),
-    await ask(`${origin}/act`, headers, 'POST', '{"args":[]}'),
-  ];
+  const answers = [await ask(`${origin}/api/v1/me`, headers), await ask(`${origin}/`)];
   expect(answers.map(({ status }) => status)).toEqual(statuses);
   if (statuses[0] === 403) expect(answers[0].json.next).toContain('--public-url');
-  expect(log).toEqual(options.plainRemote ? [expect.stringContaining('--https-cert')] : []);
+  expect(log).toEqual(options.hasLocalOwner ? [expect.stringContaining('--https-cert')] : []);
 });
 
 const ISSUER = 'https://id.invalid';

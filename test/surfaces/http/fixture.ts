@@ -28,7 +28,7 @@ export async function startApi({ fleets = [], open, cwd = newHome(), home = join
   createStateDirectory(home);
   const running = await Promise.all(fleets.map((definition) => definition.open({ home, ...open })));
   const surface = { ...processSurface(), cwd };
-  const real = await openAccess({ home, env: {}, host: '127.0.0.1', plainRemote: false });
+  const real = await openAccess({ home, env: {}, host: '127.0.0.1' });
   const access = {
     ...real,
     async identify(http) {

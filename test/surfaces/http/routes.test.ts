@@ -29,14 +29,6 @@ test('a viewer can change nothing', () => {
   expect(ROUTES.filter(({ method, role }) => method !== 'GET' && role === 'viewer').map(({ id }) => id)).toEqual([]);
 });
 
-test('/live and /act need credentials too', async () => {
-  const statusOf = async (method, path, headers = {}) => (await fetch(api.origin + path, { method, headers })).status;
-  expect(await statusOf('GET', '/live')).toBe(401);
-  expect(await statusOf('POST', '/act')).toBe(401);
-  expect(await statusOf('GET', '/live', { authorization: 'Bearer as:' })).toBe(403);
-  expect(await statusOf('POST', '/act', { authorization: 'Bearer as:viewer,approver' })).toBe(403);
-});
-
 test('the OpenAPI document is valid, and has every route once, with all its path parameters', async () => {
   const document = await (await fetch(`${api.origin}/openapi.json`)).json();
   const validator = new Validator();

@@ -168,5 +168,5 @@ test('over plain HTTP, another machine can reach only the health probes', async 
   wide.server.prependListener('connection', (socket) => Object.defineProperty(socket, 'remoteAddress', { value: '192.0.2.1' }));
   const statusOf = async (path) =>
     (await fetch(wide.origin + path, { headers: { authorization: `Bearer ${wide.token}` } })).status;
-  expect(await Promise.all(['/healthz', '/', '/live', '/api/v1/server'].map(statusOf))).toEqual([200, 403, 403, 403]);
+  expect(await Promise.all(['/healthz', '/', '/api/v1/server'].map(statusOf))).toEqual([200, 403, 403]);
 });

@@ -41,7 +41,7 @@ const clientOf = ({ origin }, token) => createClient({ url: origin, fleet: 'desk
 const accessWith = (yaml: string) => {
   const home = newHome();
   writeFileSync(join(home, 'access.yaml'), yaml);
-  return openAccess({ home, env: {}, host: '127.0.0.1', plainRemote: false, file: join(home, 'access.yaml') });
+  return openAccess({ home, env: {}, host: '127.0.0.1', file: join(home, 'access.yaml') });
 };
 let api: Api;
 let app;
@@ -132,7 +132,7 @@ describe('routes', () => {
     const { value: a2a } = await serveA2a({ ...place, version: '1', token: 'sixteen-characters', runFlags: [] });
     onTestFinished(async () => void (await Promise.all([withProbes.close(), a2a.close()])));
     const { token } = await signIn('ann');
-    const paths = ['/', '/live', '/act', '/metrics', '/healthz', '/readyz', '/openapi.json', '/auth/methods', '/mcp'];
+    const paths = ['/', '/metrics', '/healthz', '/readyz', '/openapi.json', '/auth/methods', '/mcp'];
     for (const { origin } of [api, withProbes]) {
       for (const path of paths) {
         for (const method of ['GET', 'POST']) {

@@ -11,7 +11,7 @@ import type { Parsed } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
 import type { ExitCode, Reply, Surface } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
-import { operateOnHistory, clusterAddress } from '../deployment.ts';
+import { operate, clusterAddress } from '../deployment.ts';
 
 const ACTIONS = ['members', 'token', 'revoke', 'unlock', 'rotate-key'];
 
@@ -26,8 +26,6 @@ export async function clusterCommand(flags: Parsed, surface: Surface): Promise<E
   if (!ACTIONS.includes(action)) throw refuse(`unknown cluster action "${action}"${hint(action, ACTIONS)}`);
   if (action === 'revoke' && node === undefined) throw refuse('skein cluster revoke needs a node', 'skein cluster members');
   if (action !== 'revoke' && node !== undefined) throw refuse(`skein cluster ${action} takes no argument`);
-  if (ttl !== null && action !== 'token') throw refuse('--ttl-seconds is for skein cluster token');
-  if (to !== null && action !== 'rotate-key') throw refuse('--to is for skein cluster rotate-key');
   const address = clusterAddress(flags, surface);
   const keySource = address.ok ? address.value?.security?.keySource : undefined;
   const run = (link: ClusterLink): Promise<Report> => {
@@ -38,10 +36,10 @@ export async function clusterCommand(flags: Parsed, surface: Surface): Promise<E
   };
   // Opens the selected deployment, which is either a cluster or a local state directory. `withoutRuns` avoids starting git, and
   // with `create` the state directory need not exist.
-  return operateOnHistory(
+  return operate(
     flags,
     surface,
-    { reach: 'fleet', subject: null, withoutRuns: true, create: true },
+    { reach: 'fleet', subject: null, requiresCluster: false, withoutRuns: true, create: true },
     async (deployment) => {
       if (deployment.kind === 'directory') {
         throw refuse('skein cluster needs a cluster', "pass --store postgres://..., or run it in a node's home");

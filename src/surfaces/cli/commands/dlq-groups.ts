@@ -55,9 +55,7 @@ export async function settleAll(
       text: () => lines.map((line) => clean(line)),
     };
   }
-  // Ask for confirmation, except for an unfiltered `retry --all`: earlier releases ran that without a prompt, and scripts rely on
-  // it.
-  if (plan.letters.length > 0 && (isFiltered || action === 'drop')) {
+  if (plan.letters.length > 0) {
     const refusal = await confirmPlan(flags, surface, `${action === 'drop' ? 'drops' : 'retries'} dead letters`, lines);
     if (refusal !== null) throw new ProblemError(refusal);
   }

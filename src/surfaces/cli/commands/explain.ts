@@ -14,7 +14,7 @@ import { iso } from '../../shared/summary.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';
 import { beside, clean, clock, type Style, wrap } from '../../shared/terminal.ts';
 import { titleBeside } from '../../shared/titles.ts';
-import { operateOnHistory } from '../deployment.ts';
+import { operate } from '../deployment.ts';
 import { type Passage, taskStory } from '../run/task-story.ts';
 import { withChosenRun } from '../run/chosen-task.ts';
 
@@ -40,7 +40,7 @@ export async function explainCommand(given: Parsed, surface: Surface): Promise<R
       next: 'skein explain 3',
     });
   }
-  const [explained, followUps] = await operateOnHistory(flags, surface, explainTarget(subject, named), async (deployment) => {
+  const [explained, followUps] = await operate(flags, surface, explainTarget(subject, named), async (deployment) => {
     const first = await explainSubject(deployment, subject, named, flags.text('user'));
     return [first, await Promise.all((first.followUps ?? []).map((id) => explainSubject(deployment, id, first.run)))] as const;
   });

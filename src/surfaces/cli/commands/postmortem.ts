@@ -4,7 +4,7 @@ import { unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { iso } from '../../shared/summary.ts';
 import { type ExitCode, type Surface, wantsJson, type Reply, conclude } from '../../shared/surface.ts';
-import { operateOnHistory } from '../deployment.ts';
+import { operate } from '../deployment.ts';
 import { readPeriod } from '../period.ts';
 import { formatPostmortem } from './postmortem-markdown.ts';
 
@@ -18,7 +18,7 @@ export function postmortemCommand(flags: Parsed, surface: Surface): Promise<Exit
 async function postmortem(flags: Parsed, surface: Surface): Promise<Reply> {
   const named = flags.words[0] ?? null;
   const period = unwrap(readPeriod(flags, surface.now(), EXAMPLE));
-  return operateOnHistory(flags, surface, ledgerTarget(named), async (deployment) => {
+  return operate(flags, surface, ledgerTarget(named), async (deployment) => {
     const report = await deployment.postmortem(named, period);
     const subject = named ?? (deployment.kind === 'postgres' ? (await deployment.link()).fleet.name : null);
     const jsonWithIsoTimes = JSON.stringify(report, (key, value: unknown) =>

@@ -11,7 +11,7 @@ import type { Parsed } from '../../shared/flags.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ExitCode, Reply, Surface } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
-import { operateOnHistory } from '../deployment.ts';
+import { operate } from '../deployment.ts';
 import { readPeriod } from '../period.ts';
 import { summarizeFacts } from './proof-summary.ts';
 import { readFileOrObject } from './verify-output.ts';
@@ -40,8 +40,11 @@ export async function proofCommand(flags: Parsed, surface: Surface): Promise<Exi
       flags.on('details'),
     );
   }
-  const proof = await operateOnHistory(flags, surface, { reach: 'fleet', subject: id, withoutRuns: true }, (deployment) =>
-    proveHistory(deployment, flags.text('fleet'), id, period),
+  const proof = await operate(
+    flags,
+    surface,
+    { reach: 'fleet', subject: id, requiresCluster: false, withoutRuns: true },
+    (deployment) => proveHistory(deployment, flags.text('fleet'), id, period),
   ).catch((error: unknown) => {
     throw error instanceof SkeinError
       ? new ProblemError({ kind: 'missing', what: error.message, next: 'skein help proof' })

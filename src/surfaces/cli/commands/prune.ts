@@ -7,7 +7,7 @@ import type { Parsed } from '../../shared/flags.ts';
 import { iso } from '../../shared/summary.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';
 import { bytes, clean, plural, type Style } from '../../shared/terminal.ts';
-import { operateOnHistory } from '../deployment.ts';
+import { operate } from '../deployment.ts';
 import { parseAge } from '../../../operations/age.ts';
 
 const EXAMPLE = 'skein prune --older-than 30d --dry-run';
@@ -28,7 +28,7 @@ export async function pruneCommand(flags: Parsed, surface: Surface): Promise<Rep
     throw new ProblemError({ kind: 'usage', what: 'name one host or pass --all, not both', next: EXAMPLE });
   }
   const target = { reach: 'fleet', subject: host, withoutRuns: true } as const;
-  const { before, hosts, freedBytes } = await operateOnHistory(flags, surface, target, (deployment) =>
+  const { before, hosts, freedBytes } = await operate(flags, surface, target, (deployment) =>
     pruneHistory(deployment, { host, ageMs, dryRun }),
   );
   return {

@@ -28,7 +28,7 @@ export async function replayCommand(flags: Parsed, surface: Surface): Promise<Re
     return {
       document,
       text: (style) => [
-        `${style.paint('strong', `run ${run}`)}  cannot be compared: an earlier version of Skein recorded it, and this version decides differently`,
+        `${style.paint('strong', `run ${run}`)}  cannot be compared: it was recorded under other rules, and this version of Skein decides differently`,
         `${style.paint('dim', 'next:')}  skein verify ${run} checks the ledger's integrity`,
       ],
       exit: 1,

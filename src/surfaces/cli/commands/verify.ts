@@ -15,7 +15,7 @@ import { verificationDocument } from '../../shared/documents.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode, Surface, Reply } from '../../shared/surface.ts';
 import { clean, plural, type Style } from '../../shared/terminal.ts';
-import { operateOnHistory } from '../deployment.ts';
+import { operate } from '../deployment.ts';
 import { verifyOnceSigned } from './first-signature.ts';
 import { printCheckpoint, printProof, readFileOrObject, isLedgerSound } from './verify-output.ts';
 
@@ -24,7 +24,7 @@ export function verifyCommand(flags: Parsed, surface: Surface): Promise<ExitCode
   const all = flags.on('all');
   const entry = flags.text('proof');
   // Opens the selected deployment, which is either a state directory or a cluster.
-  return operateOnHistory(flags, surface, ledgerTarget(ledger), async (deployment) => {
+  return operate(flags, surface, ledgerTarget(ledger), async (deployment) => {
     if (entry !== null && !(all && deployment.kind === 'directory')) {
       return printProof(ledger, entry, (index) => deployment.prove(all ? null : ledger, index), surface);
     }
@@ -206,7 +206,7 @@ function journalText(journal: LedgerReport['journal'], indent: string): string[]
       : []),
     ...(prunedBefore > 0 ? [`history before ${formatTime(prunedBefore)} was pruned`] : []),
     ...(uncoveredRecords > 0
-      ? [`not covered: ${plural(uncoveredRecords, 'record')} from pruned history or an earlier release`]
+      ? [`not covered: ${plural(uncoveredRecords, 'record')} from pruned history or a journal without digests`]
       : []),
   ].map((line) => indent + line);
 }

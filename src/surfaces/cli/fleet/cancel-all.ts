@@ -5,14 +5,14 @@ import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
 import { confirmPlan } from '../confirmation.ts';
-import { operateOnHistory } from '../deployment.ts';
+import { operate } from '../deployment.ts';
 import { withFleet } from './running-fleet.ts';
 
 export function cancelAll(filter: MessageFilter, flags: Parsed, surface: Surface): Promise<ExitCode> {
   return withFleet('cancel', flags, surface, async (connection, json) => {
     const fleet = connection.fleet.name;
-    const target = { reach: 'fleet', subject: null, fleet, withoutRuns: true } as const;
-    const plan = await operateOnHistory(flags, surface, target, (deployment) => planCancel(deployment, fleet, filter));
+    const target = { reach: 'fleet', subject: null, fleet, requiresCluster: false, withoutRuns: true } as const;
+    const plan = await operate(flags, surface, target, (deployment) => planCancel(deployment, fleet, filter));
     const { ids, groups, summary, notes } = plan;
     const counts = groups.map(({ agent, state, count }) => `  ${agent}: ${count} ${state}`);
     const lines = [`${plural(ids.length, 'message')} of ${fleet} will be cancelled.`, ...counts, summary, ...notes];

@@ -9,7 +9,7 @@ import type { Parsed } from '../../shared/flags.ts';
 import { resolveHome } from '../../shared/home.ts';
 import type { Surface } from '../../shared/surface.ts';
 import { readClusterAddress } from '../cluster/address.ts';
-import { operateOnHistory } from '../deployment.ts';
+import { operate } from '../deployment.ts';
 
 export interface FleetResults<T> {
   readonly user: string;
@@ -59,7 +59,7 @@ async function fleetsIn(
   surface: Surface,
 ): Promise<{ readonly names: readonly string[]; readonly unreadable: readonly string[] }> {
   const target = { reach: 'directory', subject: null, withoutRuns: true } as const;
-  const { flows, unreadable } = await operateOnHistory(flags, surface, target, (deployment) => deployment.flows());
+  const { flows, unreadable } = await operate(flags, surface, target, (deployment) => deployment.flows());
   const names = [...new Set([...flows.map(({ name }) => name), ...recordPaths(home).map((path) => basename(dirname(path)))])];
   if (names.length + unreadable.length === 0) {
     throw new ProblemError({ kind: 'missing', what: `there is no fleet in ${home}`, next: 'pass --home or --store' });

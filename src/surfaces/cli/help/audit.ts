@@ -153,7 +153,7 @@ export const AUDIT: Commands = {
       at: {
         type: 'string',
         value: 'N',
-        accepts: { ...integer(0, 999_999_999_999_999, /^\d{1,15}$/), expected: 'the number of a ledger entry', example: '40' },
+        accepts: { ...integer(0, 999_999_999_999_999), expected: 'the number of a ledger entry', example: '40' },
         required: { what: 'the number of a ledger entry', example: 'skein fork 12 --at 40' },
         help: 'Ledger entry to fork at (required)',
       },
@@ -201,7 +201,7 @@ export const AUDIT: Commands = {
     examples: [
       ['skein dlq list --run orders', 'List the dead letters of a fleet or flow'],
       ['skein dlq retry 3f9a1c07d2b4', 'Retry one'],
-      ['skein dlq retry --all --run orders', 'Retry all of a flow'],
+      ['skein dlq retry --all --run orders', 'Retry all of a flow, after a confirmation'],
       ['skein dlq retry --all --error timeout --since 2h', 'Retry those that match, after a confirmation'],
     ],
     guide: 'reference/durable-execution.md#dead-letters',

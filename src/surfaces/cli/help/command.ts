@@ -11,6 +11,7 @@ export interface Command {
   readonly summary: string;
   /** Paragraphs. Backticks mark code. */
   readonly description: readonly string[];
+  /** If the command has a default subcommand, that comes first. */
   readonly subcommands?: readonly (readonly [usage: string, summary: string])[];
   readonly flags: Flags;
   /** The names of the commonest flags, with which its help begins: at most ten, on one screen. Default: all of `flags`. */

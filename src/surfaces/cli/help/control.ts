@@ -1,7 +1,6 @@
 /**
  * The command table's entries for stopping agents, and for controlling what agents and operators may do. Each entry is a
- * `Command` (see `command.ts`): its help text, its flags, and a `load` function that imports its implementation. In a flag,
- * `acceptsIn` gives the type of the value for each subcommand.
+ * `Command` (see `command.ts`): its help text, its flags, and a `load` function that imports its implementation.
  */
 import { COUNT, integer, number } from '../../shared/flag-types.ts';
 import { MESSAGE_ONLY_FLAGS, ON_CLUSTER, type Flags, HOME, KEY, YES } from '../../shared/flags.ts';
@@ -103,7 +102,8 @@ export const CONTROL: Commands = {
       needs: {
         type: 'string',
         value: 'M',
-        acceptsIn: { set: integer(1, 99) },
+        accepts: integer(1, 99),
+        subcommands: ['set'],
         help: 'set: number of different roles needed to lift a halt',
         default: '1',
       },
@@ -141,7 +141,8 @@ export const CONTROL: Commands = {
       'clock-bound': {
         type: 'string',
         value: 'MS',
-        acceptsIn: { follow: { ...number(0, Infinity), expected: 'a number of milliseconds', example: '100' } },
+        accepts: { ...number(0, Infinity), expected: 'a number of milliseconds', example: '100' },
+        subcommands: ['follow'],
         help: 'follow: maximum offset between the two clocks. If it is above 250 or unknown, each lease is requested separately',
         default: 'unknown',
       },
@@ -173,27 +174,57 @@ export const CONTROL: Commands = {
       ['accept <file>', 'Register a capability for a principal, signed by its holder'],
     ],
     flags: {
-      coverage: { type: 'boolean', help: 'test: list the policies that no test case reaches' },
+      coverage: { type: 'boolean', subcommands: ['test'], help: 'test: list the policies that no test case reaches' },
       last: {
         type: 'string',
         value: 'N',
-        acceptsIn: { shadow: COUNT },
+        accepts: COUNT,
+        subcommands: ['shadow'],
         help: 'shadow: number of recorded decisions to replay',
         default: '10000',
       },
-      key: { type: 'string', value: 'FILE', help: 'activate, rollback, grant, accept: your Ed25519 private key, in PEM format' },
-      to: { type: 'string', value: 'KEY', help: "grant: the recipient's public key, as a PEM file or in hexadecimal" },
-      action: { type: 'string', multiple: true, value: 'NAME', help: 'grant: permitted action, such as `order.intent.*`' },
-      resource: { type: 'string', multiple: true, value: 'NAME', help: 'grant: permitted resource, such as `venue:*`' },
-      limit: { type: 'string', multiple: true, value: 'FIELD=N', help: 'grant: maximum value of an input field' },
+      key: {
+        type: 'string',
+        value: 'FILE',
+        subcommands: ['activate', 'rollback', 'grant', 'accept'],
+        help: 'activate, rollback, grant, accept: your Ed25519 private key, in PEM format',
+      },
+      to: {
+        type: 'string',
+        value: 'KEY',
+        subcommands: ['grant'],
+        help: "grant: the recipient's public key, as a PEM file or in hexadecimal",
+      },
+      action: {
+        type: 'string',
+        multiple: true,
+        value: 'NAME',
+        subcommands: ['grant'],
+        help: 'grant: permitted action, such as `order.intent.*`',
+      },
+      resource: {
+        type: 'string',
+        multiple: true,
+        value: 'NAME',
+        subcommands: ['grant'],
+        help: 'grant: permitted resource, such as `venue:*`',
+      },
+      limit: {
+        type: 'string',
+        multiple: true,
+        value: 'FIELD=N',
+        subcommands: ['grant'],
+        help: 'grant: maximum value of an input field',
+      },
       hours: {
         type: 'string',
         value: 'N',
-        acceptsIn: { grant: COUNT },
+        accepts: COUNT,
+        subcommands: ['grant'],
         help: 'grant: hours until the capability expires',
         default: '8',
       },
-      as: { type: 'string', value: 'WHO', help: 'accept: the principal, such as `agent:desk/trader`' },
+      as: { type: 'string', value: 'WHO', subcommands: ['accept'], help: 'accept: the principal, such as `agent:desk/trader`' },
       ...HOME,
       ...ON_CLUSTER,
     },

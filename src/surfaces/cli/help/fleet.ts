@@ -4,22 +4,8 @@
  * and converts the value, and `showsRange` adds the allowed range to the help.
  */
 import type { MetadataName } from '../../../core/structures/message-metadata.ts';
-import {
-  ADDRESS,
-  ATTRIBUTE,
-  COUNT,
-  DATE,
-  DECIMAL,
-  DELAY,
-  DIGITS,
-  type FlagType,
-  integer,
-  LABEL,
-  number,
-  numberMatching,
-  oneOf,
-} from '../../shared/flag-types.ts';
-import { CLUSTER, ACCESS, type Flags, HOME } from '../../shared/flags.ts';
+import { ADDRESS, ATTRIBUTE, COUNT, DATE, DELAY, type FlagType, integer, LABEL, number, oneOf } from '../../shared/flag-types.ts';
+import { ACCESS, CLUSTER, type Flags, forSubcommands, HOME } from '../../shared/flags.ts';
 import type { Commands } from './command.ts';
 
 export const RUNNING_FLEET: Flags = {
@@ -37,9 +23,7 @@ function userFlags(own: Flags): Flags {
   };
 }
 
-const UNSIGNED_DECIMAL = /^\d*\.?\d+$/;
-
-const PERCENT = number(0, 100, DECIMAL);
+const PERCENT = number(0, 100);
 const PERCENT_WITH_OPTIONAL_SUFFIX: FlagType = {
   ...PERCENT,
   example: '10',
@@ -90,7 +74,7 @@ export const SERVICE: Flags = {
   'drain-seconds': {
     type: 'string',
     value: 'N',
-    accepts: numberMatching(/^\d{1,6}(\.\d+)?$/, 'a number of seconds below 1000000', '25'),
+    accepts: { ...number(0, 999_999), example: '25' },
     help: 'Time that running handlers get to finish on a stop or reload',
     default: '25',
   },
@@ -105,7 +89,7 @@ export const SERVICE: Flags = {
   'lease-seconds': {
     type: 'string',
     value: 'N',
-    accepts: number(0.5, 600, /^[\d.]+$/),
+    accepts: number(0.5, 600),
     showsRange: true,
     help: 'Time for which a silent node keeps its partitions',
     default: '10',
@@ -195,7 +179,7 @@ export const FLEET: Commands = {
       priority: {
         type: 'string',
         value: 'N',
-        accepts: numberMatching(/^-?\d+$/, 'an integer', '10'),
+        accepts: { ...integer(-Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER), expected: 'an integer', example: '10' },
         help: 'Queued messages with a higher integer start first',
         default: '0',
       },
@@ -351,10 +335,11 @@ export const FLEET: Commands = {
         value: 'N',
         accepts: PERCENT_WITH_OPTIONAL_SUFFIX,
         showsRange: true,
+        subcommands: ['set'],
         help: 'set: share of keys that get the value; the others get the default',
         default: '100',
       },
-      reason: { type: 'string', value: 'TEXT', help: 'Reason to record in the ledger' },
+      reason: { type: 'string', value: 'TEXT', subcommands: ['set', 'reset'], help: 'Reason to record in the ledger' },
       ...RUNNING_FLEET,
     },
     commonFlags: ['percent', 'reason', 'fleet'],
@@ -377,7 +362,7 @@ export const FLEET: Commands = {
       minutes: {
         type: 'string',
         value: 'N',
-        accepts: number(0.01, 20_160, UNSIGNED_DECIMAL),
+        accepts: number(0.01, 20_160),
         showsRange: true,
         help: 'How long to send inputs',
         default: '10',
@@ -385,7 +370,7 @@ export const FLEET: Commands = {
       rate: {
         type: 'string',
         value: 'N',
-        accepts: number(0.001, 100_000, UNSIGNED_DECIMAL),
+        accepts: number(0.001, 100_000),
         showsRange: true,
         help: 'Inputs per second',
         default: '10',
@@ -399,7 +384,7 @@ export const FLEET: Commands = {
       kills: {
         type: 'string',
         value: 'N',
-        accepts: integer(0, 10_000, DIGITS),
+        accepts: integer(0, 10_000),
         help: 'Kill and restart the process N times in the first third of the run',
         default: '0',
       },
@@ -418,7 +403,7 @@ export const FLEET: Commands = {
     argumentsMax: 200,
     summary: 'Show, start and retire shards',
     description: [
-      'A shard is an agent of a fleet that bids for requests: define it with `shard()`, and start it with `skein up`. `init` and `spawn <file>` are for standalone shards, which are processes without a fleet. `skein fleet` is a deprecated name of this command.',
+      'A shard is an agent of a fleet that bids for requests: define it with `shard()`, and start it with `skein up`. `init` and `spawn <file>` are for standalone shards, which are processes without a fleet.',
     ],
     subcommands: [
       ['status', 'Show the shards, also those of fleets, and their health (default)'],
@@ -432,12 +417,22 @@ export const FLEET: Commands = {
       name: {
         type: 'string',
         value: 'NAME',
+        subcommands: ['spawn'],
         help: 'spawn: start one shard of the file under another name, as a replica or standby',
       },
-      foreground: { type: 'boolean', help: 'spawn: run the shards in this process until it is interrupted' },
-      reason: { type: 'string', value: 'TEXT', help: 'spawn, retire: reason to record in the ledger' },
+      foreground: {
+        type: 'boolean',
+        subcommands: ['spawn'],
+        help: 'spawn: run the shards in this process until it is interrupted',
+      },
+      reason: {
+        type: 'string',
+        value: 'TEXT',
+        subcommands: ['spawn', 'retire'],
+        help: 'spawn, retire: reason to record in the ledger',
+      },
       ...HOME,
-      ...CLUSTER,
+      ...forSubcommands(CLUSTER, ['status', 'spawn', 'retire']),
     },
     commonFlags: ['fleet', 'reason'],
     examples: [
@@ -468,10 +463,16 @@ export const FLEET: Commands = {
         value: 'N',
         accepts: integer(1, 30 * 24 * 3600),
         showsRange: true,
+        subcommands: ['token'],
         help: 'With `token`: time until it expires',
         default: '3600',
       },
-      to: { type: 'string', value: 'SOURCE', help: 'With `rotate-key`: `env:NAME`, `file:PATH` or `vault:MOUNT/NAME`' },
+      to: {
+        type: 'string',
+        value: 'SOURCE',
+        subcommands: ['rotate-key'],
+        help: 'With `rotate-key`: `env:NAME`, `file:PATH` or `vault:MOUNT/NAME`',
+      },
       fleet: { type: 'string', value: 'NAME', help: 'Fleet to address', default: 'the only one' },
       ...CLUSTER,
       ...HOME,

@@ -6,7 +6,6 @@
  * starts. In a flag, `accepts` is the type that validates the value, and `acceptsIn` sets that type for single subcommands.
  */
 import {
-  ANY_NOTATION,
   custom,
   DELAY,
   integer,
@@ -19,7 +18,7 @@ import {
   TARGET_TIME,
   timeout,
 } from '../../shared/flag-types.ts';
-import { CLUSTER, type Flag, type Flags, HOME, YES } from '../../shared/flags.ts';
+import { CLUSTER, type Flag, type Flags, forSubcommands, HOME, YES } from '../../shared/flags.ts';
 
 export const AGENTS_MAX = 1_000_000;
 
@@ -89,14 +88,14 @@ export const MEMBER_DELIVERY: Flags = {
   ...FLEET,
 };
 
-// The flags that `skein mesh act` and `gather` share. Here and in `ACT` and `GATHER`, `accepts` need not be limited to a
-// subcommand, because every other subcommand refuses these flags.
+/** The flags that `skein mesh act` and `gather` share. */
 const CALL: Flags = {
   quorum: {
     type: 'string',
     value: 'SHARE',
     accepts: QUORUM,
     acceptsIn: { act: SHARE },
+    subcommands: ['act', 'gather'],
     help: 'act, gather: share of the members that is enough, such as `95%`; for gather also a number of answers',
     default: '100%',
   },
@@ -104,29 +103,44 @@ const CALL: Flags = {
     type: 'string',
     value: 'TIME',
     accepts: TIMEOUT,
+    subcommands: ['act', 'gather'],
     help: 'act, gather: time limit for preparing or answering, such as `30s` or `2m`',
   },
-  member: { type: 'string', multiple: true, value: 'NAME', help: 'act, gather: only this member' },
+  member: {
+    type: 'string',
+    multiple: true,
+    value: 'NAME',
+    subcommands: ['act', 'gather'],
+    help: 'act, gather: only this member',
+  },
   label: {
     type: 'string',
     multiple: true,
     value: 'NAME=VALUE',
     accepts: LABEL,
+    subcommands: ['act', 'gather', 'token'],
     help: 'act, gather: only members with this label. token: the members get this label',
   },
   priority: {
     ...DELIVERY['priority']!,
+    subcommands: ['act', 'gather'],
     help: 'act, gather: obey breakers and degraded modes, from 0 (background) to 3 (critical)',
     default: 'ignore them',
   },
 };
 
 const ACT: Flags = {
-  at: { ...DELIVERY['at']!, help: 'act: target time: 14:30, 14:30:05 or +30s', default: 'as soon as the members are prepared' },
+  at: {
+    ...DELIVERY['at']!,
+    subcommands: ['act'],
+    help: 'act: target time: 14:30, 14:30:05 or +30s',
+    default: 'as soon as the members are prepared',
+  },
   window: {
     type: 'string',
     value: 'TIME',
     accepts: WINDOW,
+    subcommands: ['act'],
     help: 'act: largest distance from the target time that is on time',
     default: '50ms',
   },
@@ -134,6 +148,7 @@ const ACT: Flags = {
     type: 'string',
     value: 'TIME',
     accepts: TIMEOUT,
+    subcommands: ['act'],
     help: 'act: time allowed for stalls after the decision',
     default: '100ms',
   },
@@ -141,6 +156,7 @@ const ACT: Flags = {
     type: 'string',
     value: 'WHICH',
     accepts: oneOf(['all', 'exceptions']),
+    subcommands: ['act'],
     help: 'act: list `all` members, or only the `exceptions`',
     default: 'all',
   },
@@ -149,64 +165,75 @@ const ACT: Flags = {
     value: 'NAME',
     choices: ['wave', 'parallel', 'priority-first'],
     excludes: { flags: ['at'], because: 'each phase of a cascade has its own target time' },
+    subcommands: ['act'],
     help: 'act: run it as a cascade: `wave`, `parallel` or `priority-first`',
   },
-  'require-all': { type: 'boolean', help: 'act: abort if an enrolled member is away or quarantined' },
-  keep: { type: 'boolean', help: 'act: keep it as the current value, which members get when they join' },
-  key: { type: 'string', value: 'KEY', help: 'act: idempotency key: a repeat returns the first result' },
+  'require-all': { type: 'boolean', subcommands: ['act'], help: 'act: abort if an enrolled member is away or quarantined' },
+  keep: { type: 'boolean', subcommands: ['act'], help: 'act: keep it as the current value, which members get when they join' },
+  key: { type: 'string', value: 'KEY', subcommands: ['act'], help: 'act: idempotency key: a repeat returns the first result' },
 };
 
 const GATHER: Flags = {
-  hedge: { type: 'boolean', help: 'gather: call the slowest members a second time; all must be idempotent' },
-  'agree-on': { type: 'string', value: 'FIELD', help: 'gather: the quorum must agree on this field; `.` is the whole answer' },
+  hedge: {
+    type: 'boolean',
+    subcommands: ['gather'],
+    help: 'gather: call the slowest members a second time; all must be idempotent',
+  },
+  'agree-on': {
+    type: 'string',
+    value: 'FIELD',
+    subcommands: ['gather'],
+    help: 'gather: the quorum must agree on this field; `.` is the whole answer',
+  },
 };
 
 const TOKEN: Flags = {
-  contract: { type: 'string', multiple: true, value: 'NAME', help: 'token: allow only this contract' },
-  ttl: { type: 'string', value: 'TIME', accepts: DELAY, help: 'token: how long it enrols keys, at most 366 days', default: '1d' },
+  contract: { type: 'string', multiple: true, value: 'NAME', subcommands: ['token'], help: 'token: allow only this contract' },
+  ttl: {
+    type: 'string',
+    value: 'TIME',
+    accepts: DELAY,
+    subcommands: ['token'],
+    help: 'token: how long it enrols keys, at most 366 days',
+    default: '1d',
+  },
   grant: {
     type: 'string',
     value: 'TIME',
     accepts: DELAY,
+    subcommands: ['token'],
     help: 'token: how long those keys are admitted, if longer than `--ttl`',
   },
   lease: {
     type: 'string',
     value: 'TIME',
     accepts: TIMEOUT,
+    subcommands: ['token'],
     help: 'token: how long a member may work without hearing from its node, from 1s to 1m',
     default: '5s',
   },
 };
 
-/** The flags that each subcommand for a fleet's members accepts. */
-export const MEMBER_COMMAND_FLAGS: ReadonlyMap<string, readonly string[]> = new Map([
-  ['members', Object.keys(FLEET)],
-  ['clear', Object.keys(FLEET)],
-  ['register', Object.keys(FLEET)],
-  ['public-key', Object.keys(FLEET)],
-  ['revoke', Object.keys(FLEET)],
-  ['token', [...Object.keys({ ...FLEET, ...TOKEN }), 'label']],
-  ['act', Object.keys({ ...FLEET, ...CALL, ...ACT, ...YES })],
-  ['gather', Object.keys({ ...FLEET, ...CALL, ...GATHER, ...YES })],
-]);
+const MEMBER_SUBCOMMANDS = ['members', 'clear', 'register', 'public-key', 'revoke', 'token', 'act', 'gather'];
+const FOR_EITHER_MESH = ['status', 'freeze', 'thaw', 'daily', 'kpis', 'incidents', 'conflicts', 'report', 'sentence'];
 
-// All flags of `skein mesh`. A subcommand of a standalone mesh ignores the flags of the other such subcommands. Their types are
-// therefore given with `acceptsIn`, so that an ignored flag is not validated.
+/** All flags of `skein mesh`. Arguments that are no subcommand count as the subcommand `sentence`. */
 export const MESH_FLAGS: Flags = {
   agents: {
     type: 'string',
     value: 'N',
-    acceptsIn: { up: { ...integer(60, AGENTS_MAX, ANY_NOTATION), example: '30000' } },
+    accepts: { ...integer(60, AGENTS_MAX), example: '30000' },
     showsRange: true,
+    subcommands: ['up'],
     help: 'up: number of agents',
     default: '30000',
   },
   hosts: {
     type: 'string',
     value: 'N',
-    acceptsIn: { up: integer(1, 64, ANY_NOTATION) },
+    accepts: integer(1, 64),
     showsRange: true,
+    subcommands: ['up'],
     help: 'up: number of host threads',
     default: '2',
   },
@@ -214,6 +241,7 @@ export const MESH_FLAGS: Flags = {
     type: 'string',
     value: 'WHAT',
     choices: ['none', 'pace'],
+    subcommands: ['up'],
     help: "up: what each agent does: `none`, `pace` (wait for its class's typical latency), or the path of a module",
     default: 'none',
   },
@@ -221,66 +249,111 @@ export const MESH_FLAGS: Flags = {
     type: 'string',
     multiple: true,
     value: 'CAPABILITY=SPEC',
+    subcommands: ['up'],
     help: 'up: agent program for jobs that need this capability, such as `reasoning=claude`',
   },
-  'pass-env': { type: 'string', multiple: true, value: 'NAME', help: 'up: pass this environment variable to agent programs' },
-  'no-sandbox': { type: 'boolean', help: 'up: run agent programs without the sandbox, with your full permissions' },
-  'max-agents': { type: 'string', value: 'N', help: 'up: maximum number of concurrent agent programs', default: '8' },
-  'max-cost': { type: 'string', value: 'USD', help: 'up: budget for the cost of all agent programs', default: '20' },
+  'pass-env': {
+    type: 'string',
+    multiple: true,
+    value: 'NAME',
+    subcommands: ['up'],
+    help: 'up: pass this environment variable to agent programs',
+  },
+  'no-sandbox': {
+    type: 'boolean',
+    subcommands: ['up'],
+    help: 'up: run agent programs without the sandbox, with your full permissions',
+  },
+  'max-agents': {
+    type: 'string',
+    value: 'N',
+    subcommands: ['up'],
+    help: 'up: maximum number of concurrent agent programs',
+    default: '8',
+  },
+  'max-cost': {
+    type: 'string',
+    value: 'USD',
+    subcommands: ['up'],
+    help: 'up: budget for the cost of all agent programs',
+    default: '20',
+  },
   limit: {
     type: 'string',
     multiple: true,
     value: 'WHO.WHAT=N',
+    subcommands: ['up'],
     help: 'up: resource limit for `run` (all programs), `each` or a capability, such as `each.memory=4G` or `reasoning.tokens=5M`',
   },
   tell: {
     type: 'string',
     value: 'CMD',
+    subcommands: ['up'],
     help: 'up: command that notifies a person of a job. It receives SKEIN_PERSON, SKEIN_JOB, and the question on standard input',
   },
   listen: {
     type: 'string',
     value: 'PORT',
-    acceptsIn: { up: PORT },
+    accepts: PORT,
+    subcommands: ['up'],
     help: 'up: serve /metrics, /healthz and /readyz on 127.0.0.1; 0 picks a free port',
   },
   class: {
     type: 'string',
     value: 'A..F',
     choices: CLASSES,
-    acceptsIn: { add: oneOf(CLASSES, (text) => text.toUpperCase()) },
+    accepts: oneOf(CLASSES, (text) => text.toUpperCase()),
+    subcommands: ['add'],
     help: 'add: class of the new agents',
     default: 'A',
   },
-  existing: { type: 'boolean', help: 'add: fill existing clusters before creating new ones' },
-  open: { type: 'boolean', help: 'conflicts: only unresolved conflicts' },
-  type: { type: 'string', value: 'TYPE', help: 'conflicts: only this type, such as data-contradiction or hash-mismatch' },
+  existing: { type: 'boolean', subcommands: ['add'], help: 'add: fill existing clusters before creating new ones' },
+  open: { type: 'boolean', subcommands: ['conflicts'], help: 'conflicts: only unresolved conflicts' },
+  type: {
+    type: 'string',
+    value: 'TYPE',
+    subcommands: ['conflicts'],
+    help: 'conflicts: only this type, such as data-contradiction or hash-mismatch',
+  },
   hours: {
     type: 'string',
     value: 'N',
-    acceptsIn: { conflicts: POSITIVE_NUMBER },
+    accepts: POSITIVE_NUMBER,
+    subcommands: ['conflicts'],
     help: 'conflicts: only those of the last N hours',
     default: 'all',
   },
-  before: { type: 'string', value: 'ID', help: 'conflicts: only those older than this conflict' },
-  capability: { type: 'string', value: 'NAME,..', help: "on-call: the person's capabilities", default: 'judgment' },
+  before: { type: 'string', value: 'ID', subcommands: ['conflicts'], help: 'conflicts: only those older than this conflict' },
+  capability: {
+    type: 'string',
+    value: 'NAME,..',
+    subcommands: ['on-call'],
+    help: "on-call: the person's capabilities",
+    default: 'judgment',
+  },
   consents: {
     type: 'string',
     multiple: true,
     value: 'NAME',
+    subcommands: ['on-call'],
     help: 'on-call: capability for which the person answers yes in advance',
   },
   model: {
     type: 'string',
     value: 'NAME',
+    subcommands: ['sentence'],
     help: 'sentence: have a model translate it: `PROVIDER/NAME`, a model agent of skein.yaml, or `none`',
     default: 'SKEIN_MESH_MODEL, or none',
   },
-  'dry-run': { type: 'boolean', help: 'freeze, thaw, add, exclude, include, kill: show the plan without applying it' },
-  ...YES,
+  'dry-run': {
+    type: 'boolean',
+    subcommands: ['freeze', 'thaw', 'add', 'exclude', 'include', 'kill'],
+    help: 'freeze, thaw, add, exclude, include, kill: show the plan without applying it',
+  },
+  ...forSubcommands(YES, ['act', 'gather', 'thaw', 'add', 'include']),
   ...CALL,
   ...ACT,
   ...GATHER,
   ...TOKEN,
-  ...FLEET,
+  ...forSubcommands(FLEET, [...MEMBER_SUBCOMMANDS, ...FOR_EITHER_MESH]),
 };

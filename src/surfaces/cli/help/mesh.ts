@@ -3,7 +3,7 @@
  * `load` function that imports its implementation. In the help, a "module" is the file given to `skein mesh up --work`, which
  * defines what each agent does.
  */
-import { ANY_NOTATION, custom, type FlagType, integer, oneOf, POSITIVE_NUMBER } from '../../shared/flag-types.ts';
+import { custom, type FlagType, integer, oneOf, POSITIVE_NUMBER } from '../../shared/flag-types.ts';
 import type { Commands } from './command.ts';
 import { CAPABILITY, DELIVERY, FLEET, MEMBER_DELIVERY, MESH_FLAGS } from './mesh-flags.ts';
 
@@ -16,12 +16,9 @@ const STAGES = custom('a list of capabilities', 'database,reasoning', (text) => 
   return stages.includes('') ? null : stages;
 });
 
-/**
- * The type of a `--strategy` flag. It accepts `STRATEGIES` and the command's `own` strategies. An underscore may replace a
- * hyphen.
- */
+/** The type of a `--strategy` flag. It accepts `STRATEGIES` and the command's `own` strategies. */
 function strategy(...own: readonly string[]): FlagType {
-  return oneOf([...own, ...STRATEGIES], (text) => text.replaceAll('_', '-'));
+  return oneOf([...own, ...STRATEGIES]);
 }
 
 const WHICH_MESH =
@@ -121,7 +118,7 @@ export const MESH: Commands = {
       sample: {
         type: 'string',
         value: 'N',
-        accepts: integer(1, Infinity, ANY_NOTATION),
+        accepts: integer(1, Infinity),
         help: 'Number of agents to ask',
         default: '100, or 1 if they run an agent program',
       },

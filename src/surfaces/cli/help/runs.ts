@@ -1,23 +1,23 @@
 /**
  * The command table's entries for starting, reviewing, landing and inspecting runs, and for setup. Each entry is a `Command` (see
- * `command.ts`): its help text, its flags, and a `load` function that imports its implementation. In a flag, `accepts` validates
- * the value, and `acceptsIn` replaces `accepts` for a given first argument.
+ * `command.ts`): its help text, its flags, and a `load` function that imports its implementation.
  */
 import { REVIEW_KINDS } from '../../../core/protocol/runs/run-options.ts';
-import { ANY_NOTATION, integer, LENIENT_ADDRESS, number } from '../../shared/flag-types.ts';
+import { integer, ADDRESS, number } from '../../shared/flag-types.ts';
 import {
-  CLUSTER,
-  ON_CLUSTER,
-  ON_CLUSTER_FLEET,
   ACCESS,
   CHECK_SETTINGS,
+  CLUSTER,
   DAILY_BUDGET,
   FAIL_ON,
   type Flags,
+  forSubcommands,
   HOME,
   KEY,
   LIMITS,
   LISTEN,
+  ON_CLUSTER,
+  ON_CLUSTER_FLEET,
   READ_AS,
   REMOTE,
   RUN,
@@ -29,16 +29,13 @@ import { SERVICE } from './fleet.ts';
 const NEWEST = 'The default is the newest run.';
 const NEWEST_WITH_TASK = "A task's id is enough. If it fits several tasks, Skein asks which one you mean.";
 
-/** The type of `--keep` and `--days` in `skein runs prune`. */
-const RETENTION = { prune: integer(0, 999_999, /^\d{1,6}$/) };
-
 const ATTACH: Flags = {
   attach: { type: 'string', multiple: true, value: 'FILE', help: 'Give the agent this PNG, JPEG, GIF or WebP image' },
 };
 
 /** For the commands that continue a run. It keeps its sandbox, so one that was started with the flag does not need it again. */
 const KEPT_SANDBOX: Flags = {
-  'no-sandbox': { type: 'boolean', help: 'Continue a run that an earlier release started without the full sandbox' },
+  'no-sandbox': { type: 'boolean', help: 'Continue a run that has no full sandbox and no record that you waived it' },
 };
 
 /** The flags of `skein run` that `skein watch` does not accept. */
@@ -173,7 +170,7 @@ export const RUNNING: Commands = {
       last: {
         type: 'string',
         value: 'N',
-        accepts: { ...integer(0, 100_000, ANY_NOTATION), example: '1000' },
+        accepts: { ...integer(0, 100_000), example: '1000' },
         showsRange: true,
         help: 'For a fleet or flow: number of past events to show',
         default: '100',
@@ -226,18 +223,38 @@ export const RUNNING: Commands = {
     ],
     flags: {
       run: { type: 'string', value: 'N', help: 'Run to change', default: 'the one with the task, or the newest' },
-      text: { type: 'string', value: 'TEXT', help: 'add: further instructions' },
-      needs: { type: 'string', multiple: true, value: 'TASK', help: 'add: a task that must be ready first' },
-      files: { type: 'string', multiple: true, value: 'GLOB', help: 'add: paths that the task may change', default: 'any' },
-      id: { type: 'string', value: 'ID', help: 'add: id of the task', default: 'derived from the title' },
-      capability: { type: 'string', multiple: true, value: 'NAME', help: 'add: a capability that its agent must have' },
+      text: { type: 'string', value: 'TEXT', subcommands: ['add'], help: 'add: further instructions' },
+      needs: {
+        type: 'string',
+        multiple: true,
+        value: 'TASK',
+        subcommands: ['add'],
+        help: 'add: a task that must be ready first',
+      },
+      files: {
+        type: 'string',
+        multiple: true,
+        value: 'GLOB',
+        subcommands: ['add'],
+        help: 'add: paths that the task may change',
+        default: 'any',
+      },
+      id: { type: 'string', value: 'ID', subcommands: ['add'], help: 'add: id of the task', default: 'derived from the title' },
+      capability: {
+        type: 'string',
+        multiple: true,
+        value: 'NAME',
+        subcommands: ['add'],
+        help: 'add: a capability that its agent must have',
+      },
       from: {
         type: 'string',
         value: 'FILE',
+        subcommands: ['add'],
         help: 'add: all tasks of a task file, instead of a title; `-` reads standard input',
       },
-      ...READ_AS,
-      wait: { type: 'boolean', help: 'add: wait for room in the queue instead of failing when it is full' },
+      ...forSubcommands(READ_AS, ['add']),
+      wait: { type: 'boolean', subcommands: ['add'], help: 'add: wait for room in the queue instead of failing when it is full' },
     },
     commonFlags: ['run', 'text', 'needs', 'files', 'id', 'from', 'wait'],
     examples: [
@@ -259,7 +276,7 @@ export const RUNNING: Commands = {
     flags: {
       ...LIMITS,
       ...REMOTE,
-      listen: { ...LISTEN.listen, acceptsIn: { 'halt/': null } }, // `halt/N` ignores the flag, so it is not validated
+      ...LISTEN,
       ...FAIL_ON,
       reason: { type: 'string', value: 'TEXT', help: 'Reason for lifting the halt; only with halt/N' },
       ...KEY,
@@ -283,7 +300,6 @@ export const RUNNING: Commands = {
 const DECISION: Flags = {
   change: { type: 'string', value: 'COMMIT', help: 'The change that you reviewed; fail if the task now holds another one' },
   all: { type: 'boolean', help: 'Decide on every held change of the run' },
-  yes: { type: 'boolean', help: 'Has no effect: this command never asks for confirmation' },
   key: { ...KEY.key, help: 'Sign the decision on a message with this operator key' },
   ...HOME,
   ...ON_CLUSTER_FLEET,
@@ -602,11 +618,25 @@ export const INSPECT: Commands = {
       ['prune', 'Remove old runs that have no unmerged or held changes'],
     ],
     flags: {
-      all: { type: 'boolean', help: 'show: list every finished task, even if there are more than ten' },
-      force: { type: 'boolean', help: 'drop: remove the run even if it has unmerged or held changes' },
-      keep: { type: 'string', value: 'N', acceptsIn: RETENTION, help: 'prune: keep the newest N runs', default: '20' },
-      days: { type: 'string', value: 'N', acceptsIn: RETENTION, help: 'prune: keep the runs of the last N days', default: '7' },
-      'dry-run': { type: 'boolean', help: 'prune: only list the runs that would be removed' },
+      all: { type: 'boolean', subcommands: ['show'], help: 'show: list every finished task, even if there are more than ten' },
+      force: { type: 'boolean', subcommands: ['drop'], help: 'drop: remove the run even if it has unmerged or held changes' },
+      keep: {
+        type: 'string',
+        value: 'N',
+        accepts: integer(0, 999_999),
+        subcommands: ['prune'],
+        help: 'prune: keep the newest N runs',
+        default: '20',
+      },
+      days: {
+        type: 'string',
+        value: 'N',
+        accepts: integer(0, 999_999),
+        subcommands: ['prune'],
+        help: 'prune: keep the runs of the last N days',
+        default: '7',
+      },
+      'dry-run': { type: 'boolean', subcommands: ['prune'], help: 'prune: only list the runs that would be removed' },
     },
     examples: [
       ['skein runs open 12', 'See what is left of run 12'],
@@ -652,6 +682,7 @@ export const INSPECT: Commands = {
       dir: {
         type: 'string',
         value: 'DIR',
+        subcommands: ['accept'],
         help: 'accept: directory of skills, relative to the repository',
         default: '.agents/skills',
       },
@@ -730,7 +761,7 @@ export const INSPECT: Commands = {
       listen: {
         type: 'string',
         value: '[HOST:]PORT',
-        accepts: LENIENT_ADDRESS,
+        accepts: ADDRESS,
         help: 'Address to listen on',
         default: '127.0.0.1, any free port',
       },

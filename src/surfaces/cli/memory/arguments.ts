@@ -25,54 +25,11 @@ const ARGUMENTS_MAX: Readonly<Record<string, number>> = {
   agreement: 1,
 };
 
-/** The subcommands that accept each flag. Flags that are not listed apply to every subcommand. */
-const SUBCOMMANDS_BY_FLAG: Readonly<Record<string, readonly string[]>> = {
-  tag: ['learn', 'revise', 'recall', 'list', 'import', 'export'],
-  fact: ['learn', 'revise'],
-  confidence: ['learn', 'revise', 'recall', 'accept'],
-  scope: ['learn', 'recall', 'conflicts', 'forget', 'sync', 'serve', 'share', 'revoke', 'checkpoint', 'import', 'export'],
-  limit: ['recall', 'list'],
-  hops: ['recall'],
-  days: ['recall', 'gc'],
-  archived: ['recall'],
-  with: ['share'],
-  redact: ['share'],
-  'on-conflict': ['sync'],
-  trust: ['sync', 'serve'],
-  member: ['encrypt', 'group'],
-  quorum: ['group'],
-  consensus: ['learn'],
-  replaces: ['learn'],
-  timeout: ['learn', 'agreement'],
-  nats: ['learn', 'agreement', 'vote'],
-  relay: ['encrypt'],
-  all: ['forget'],
-  user: ['learn', 'revise', 'recall', 'list', 'import', 'export', 'forget'],
-  text: ['resolve'],
-  format: ['import', 'export'],
-  append: ['import'],
-  force: ['export'],
-};
-
-/** The subcommand-specific flags that are on the command line. */
-export function givenFlags(flags: Parsed): string[] {
-  return Object.keys(SUBCOMMANDS_BY_FLAG).filter(
-    (name) => flags.on(name) || flags.text(name) !== null || flags.all(name).length > 0,
-  );
-}
-
-export function checkArguments(given: string, words: readonly string[], flags: Parsed): Outcome<null> {
-  const action = given === 'seal' ? 'encrypt' : given;
+export function checkArguments(action: string, words: readonly string[], flags: Parsed): Outcome<null> {
   const extra = words[ARGUMENTS_MAX[action] ?? Infinity];
   if (extra !== undefined) {
     const next = action === 'sync' ? "quote a command: skein memory sync 'ssh HOST skein memory serve'" : 'skein help memory';
-    return usage(`unexpected argument "${extra}" for skein memory ${given}`, next);
-  }
-  for (const name of givenFlags(flags)) {
-    const subcommands = SUBCOMMANDS_BY_FLAG[name]!;
-    if (!subcommands.includes(action)) {
-      return usage(`skein memory ${given} has no flag --${name}; it is for ${subcommands.join(', ')}`, 'skein help memory');
-    }
+    return usage(`unexpected argument "${extra}" for skein memory ${action}`, next);
   }
   const stray = ['replaces', 'timeout', 'nats'].find((name) => flags.text(name) !== null);
   if (action === 'learn' && stray !== undefined && !flags.on('consensus')) {

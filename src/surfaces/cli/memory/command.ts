@@ -63,7 +63,6 @@ const ACTIONS: Readonly<Record<string, Action>> = {
   embed,
   card,
   encrypt,
-  seal: encrypt, // deprecated alias
   revoke,
 };
 /** The subcommands that have their own branch in the dispatcher below. */
@@ -84,7 +83,7 @@ const OTHER_ACTIONS = [
   'agreement',
 ];
 /** These subcommands create a store if there is none. */
-const CREATING_ACTIONS = ['learn', 'import', 'card', 'encrypt', 'seal'];
+const CREATING_ACTIONS = ['learn', 'import', 'card', 'encrypt'];
 
 export async function memoryCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));

@@ -9,7 +9,7 @@
  * - `recipients` are the agents that were given a copy.
  * - `sameText` lists separate memories with the same text, which remain.
  */
-import { dropScope, type Erasure, type KeptMemory, type UserMemoryErasure } from '../../../features/memory/index.ts';
+import { dropScope, type Erasure, type KeptMemory } from '../../../features/memory/index.ts';
 import { runsThatUsed } from '../../../features/run/agents/context/pending-memories.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { usage } from '../../shared/flags.ts';
@@ -76,8 +76,7 @@ export async function forget(
 export async function forgetUser(targets: readonly Target[], user: string, print: PrintResult): Promise<Outcome<ExitCode>> {
   const outcomes = await Promise.all(
     targets.map((target) =>
-      // A program of an earlier release that has the memory open reports no `common`.
-      tryWithMemory<Erasure & Partial<UserMemoryErasure>>(target, async (opened) => ({
+      tryWithMemory(target, async (opened) => ({
         ok: true,
         value: await opened.forgetUser(user, 'forgotten by a person'),
       })),
@@ -89,7 +88,7 @@ export async function forgetUser(targets: readonly Target[], user: string, print
   const erased = results.flatMap((each) => each.erased);
   const sameText = results.flatMap((each) => each.sameText);
   const kept = results.flatMap((each) => each.kept);
-  const common = results.flatMap((each) => each.common ?? []);
+  const common = results.flatMap((each) => each.common);
   print({ schema: 'skein.memory-user-forgotten.v1', erased, kept, sameText, common }, () => [
     `forgot ${plural(erased.length, 'memory', 'memories')} of this user; skein forget --user also erases their messages, state and outputs`,
     ...sameText.map((id) => `${id} is a common memory with the same text: skein memory forget ${id}`),

@@ -7,12 +7,11 @@ import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
-import { givenFlags } from './arguments.ts';
 import type { PrintResult } from './output.ts';
 
 export async function runInAttempt(socket: string, flags: Parsed, print: PrintResult): Promise<ExitCode> {
   const [action, ...words] = flags.words;
-  if ((action !== 'recall' && action !== 'learn') || givenFlags(flags).length > 0 || flags.text('host') !== null) {
+  if ((action !== 'recall' && action !== 'learn') || flags.given.some((name) => name !== 'json')) {
     const what = 'in the clone of a task, skein memory has only recall and learn, without flags';
     throw new ProblemError({ kind: 'usage', what, next: "skein memory recall WORDS, or skein memory learn 'TEXT'" });
   }

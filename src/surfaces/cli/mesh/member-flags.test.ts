@@ -3,7 +3,7 @@ import { parseFlags } from '../../shared/flags.ts';
 import { styleFor } from '../../shared/terminal.ts';
 import { MESH } from '../help/mesh.ts';
 import { meshLines } from './client.ts';
-import { actOptions, checkFlags, gatherOptions } from './member-flags.ts';
+import { actOptions, gatherOptions } from './member-flags.ts';
 
 const flagsOf = (line) => parseFlags('mesh', line.split(' '), MESH.mesh.flags, 9).value;
 
@@ -27,18 +27,6 @@ test('a gather compares answers by an own property, not an inherited one', () =>
   expect(agreeOn({})).toBeUndefined();
   expect(agreeOn(null)).toBeUndefined();
   expect(hedge).toBe(true);
-});
-
-test('a flag that a subcommand would ignore is refused', () => {
-  const lines = [
-    'act --dry-run',
-    'gather --at +1s',
-    'calibrate --fleet shop',
-    'thaw --key x',
-    'status --fleet shop',
-    'up --agents 60',
-  ];
-  expect(lines.map((line) => checkFlags(line.split(' ')[0], flagsOf(line)).ok)).toEqual([false, false, false, false, true, true]);
 });
 
 test('the output of a mesh command has a "synthetic agents" note only if the agents are simulated', () => {

@@ -1,28 +1,9 @@
 /** Reads the flags of `skein mesh members`, `act` and `gather`. */
 import type { ActOptions } from '../../../features/fleet/index.ts';
 import type { GatherOptions } from '../../../platform/gather-types.ts';
-import type { Outcome } from '../../../platform/index.ts';
 import type { Pair, TargetTime } from '../../shared/flag-types.ts';
-import { type Parsed, usage } from '../../shared/flags.ts';
-import { MEMBER_COMMAND_FLAGS, MESH_FLAGS } from '../help/mesh-flags.ts';
+import { type Parsed } from '../../shared/flags.ts';
 import type { CascadeOptions } from '../../../features/fleet/engine/definition/mesh-types.ts';
-
-const FOR_EITHER_MESH = ['status', 'freeze', 'thaw', 'daily', 'kpis', 'incidents', 'conflicts', 'report'];
-
-/** Returns a usage error for the first flag that does not apply to `skein mesh <action>`. */
-export function checkFlags(action: string, flags: Parsed): Outcome<null> {
-  const memberFlags = MEMBER_COMMAND_FLAGS.get(action);
-  // A subcommand for a fleet's members accepts only its own flags. A subcommand of a standalone mesh refuses the members' flags,
-  // except for those in `allowed`. For compatibility, it accepts and ignores the flags of other numbered-mesh subcommands.
-  const flagsToCheck = memberFlags === undefined ? [...MEMBER_COMMAND_FLAGS.values()].flat() : Object.keys(MESH_FLAGS);
-  const allowed = memberFlags ?? ['yes', ...(FOR_EITHER_MESH.includes(action) ? MEMBER_COMMAND_FLAGS.get('members')! : [])];
-  const stray = flagsToCheck.find((name) => !allowed.includes(name) && isGiven(flags, name));
-  return stray === undefined ? { ok: true, value: null } : usage(`--${stray} does not apply to this command`, 'skein help mesh');
-}
-
-function isGiven(flags: Parsed, name: string): boolean {
-  return flags.text(name) !== null || flags.on(name) || flags.all(name).length > 0;
-}
 
 export function actOptions(flags: Parsed, now: number): ActOptions & CascadeOptions {
   return callOptions(flags, {
@@ -32,7 +13,7 @@ export function actOptions(flags: Parsed, now: number): ActOptions & CascadeOpti
     requireAll: flags.on('require-all') || null,
     keep: flags.on('keep') || null,
     outcomes: flags.value('outcomes'),
-    strategy: flags.text('strategy')?.replace('_', '-'),
+    strategy: flags.text('strategy'),
     idempotencyKey: flags.text('key'),
   });
 }

@@ -7,13 +7,6 @@ import { type ExitCode, skeinFile, type Surface } from '../../shared/surface.ts'
 import { askMesh, memberCommandsIfFleet } from './client.ts';
 
 export async function sendSentence(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  if (flags.on('dry-run')) {
-    throw new ProblemError({
-      kind: 'usage',
-      what: 'a sentence always shows its plan first: remove --dry-run',
-      next: 'skein help mesh',
-    });
-  }
   const text = flags.words.join(' ');
   if ((await memberCommandsIfFleet(flags, surface)) !== null) {
     return (await import('./member-sentence.ts')).sendSentenceToMembers(text, flags, surface);

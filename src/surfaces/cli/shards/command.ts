@@ -16,28 +16,17 @@ import { writeGitignore } from '../gitignore.ts';
 import { STARTER, STARTER_FILE } from './starter.ts';
 import { fleetShardLines, shardLines } from './text.ts';
 
-/** Each subcommand, with its flags. */
-const ACTIONS: Readonly<Record<string, readonly string[]>> = {
-  status: ['store', 'nats'],
-  init: [],
-  spawn: ['name', 'foreground', 'reason', 'store', 'nats'],
-  retire: ['reason', 'store', 'nats'],
-};
+const ACTIONS = ['status', 'init', 'spawn', 'retire'];
 const REASON_CHARS_MAX = 200;
 
 export async function shardsCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const json = wantsJson(surface, flags.on('json'));
   const [action = 'status', ...words] = flags.words;
   const usageError = (what: string): Error => new ProblemError({ kind: 'usage', what, next: 'skein help shards' });
-  if (!Object.hasOwn(ACTIONS, action)) {
-    throw usageError(`unknown shards command "${action}"${hint(action, Object.keys(ACTIONS))}`);
+  if (!ACTIONS.includes(action)) {
+    throw usageError(`unknown shards command "${action}"${hint(action, ACTIONS)}`);
   }
   const isGiven = (name: string): boolean => flags.on(name) || flags.text(name) !== null;
-  const stray = Object.values(ACTIONS)
-    .flat()
-    .find((name) => !ACTIONS[action]!.includes(name) && isGiven(name));
-  const owners = Object.keys(ACTIONS).filter((one) => ACTIONS[one]!.includes(stray ?? ''));
-  if (stray !== undefined) throw usageError(`--${stray} applies only to skein shards ${owners.join(', ')}`);
   const extra = action === 'status' ? words[0] : action === 'init' ? words[1] : undefined;
   if (extra !== undefined) throw usageError(`unexpected argument "${extra}" for skein shards ${action}`);
   if (action === 'init') return init(words[0] ?? STARTER_FILE, surface, json);

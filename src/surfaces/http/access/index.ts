@@ -8,7 +8,6 @@ import { userInfo } from 'node:os';
 import type { Hono, MiddlewareHandler } from 'hono';
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import { type GuardOptions, isLoopback } from '../../../platform/index.ts';
-import { findAsset } from '../../console/index.ts';
 import { hasToken } from '../../shared/token.ts';
 import { ApiError } from '../errors.ts';
 import { hasRole, type Person, recordedName, type Role, ROLES } from '../person.ts';
@@ -27,11 +26,6 @@ interface AccessOptions extends TransportOptions {
   readonly env: Readonly<Record<string, string | undefined>>;
   /** The address that the server listens on. */
   readonly host: string;
-  /**
-   * Whether other machines may use the console's page and its routes `/live` and `/act` over plain HTTP. `skein console` allows
-   * that for compatibility. All other routes refuse remote requests unless there is a public URL.
-   */
-  readonly plainRemote: boolean;
   /** Whether the holder of the page's token can be the local owner (`Person.isLocalOwner`). */
   readonly hasLocalOwner?: boolean;
   /** The path of the YAML file that configures the identity provider, roles, tokens and passkeys. */
@@ -59,7 +53,7 @@ export interface Access {
 
 /** Sets up authentication from the options. Throws a `SkeinError` for a wrong setting. */
 export async function openAccess(options: AccessOptions): Promise<Access> {
-  const { home, env, host, plainRemote, file = null, log = () => {} } = options;
+  const { home, env, host, file = null, log = () => {} } = options;
   const transport = readTransport(options, log);
   const { publicUrl, basePath } = transport;
   const settings = file === null ? NO_SETTINGS : await readAccessFile(file, env);
@@ -69,7 +63,8 @@ export async function openAccess(options: AccessOptions): Promise<Access> {
   if (settings.requirePasskey && publicUrl !== null && isIP(new URL(publicUrl).hostname.replaceAll(/[[\]]/g, '')) !== 0) {
     throw new InvalidOptionError('require-passkey needs a host name in --public-url: browsers refuse passkeys for an IP address');
   }
-  if (plainRemote && publicUrl === null && !isLoopback(host)) {
+  // A fleet listens on other addresses for the sake of its probes, but a console has no such reason.
+  if (options.hasLocalOwner === true && publicUrl === null && !isLoopback(host)) {
     log(`other machines cannot use the console or the API in plain HTTP: ${NEEDS_TLS}`);
   }
   // Without OIDC, the browser authenticates with a random token that is part of the console's URL.
@@ -99,9 +94,7 @@ export async function openAccess(options: AccessOptions): Promise<Access> {
     },
     origins: settings.origins,
     async checkTransport(http, next) {
-      const { path } = http.req;
       if (publicUrl !== null || isLoopback(http.env.incoming.socket.remoteAddress ?? '')) return next();
-      if (plainRemote && (path === '/live' || path === '/act' || (await findAsset(path)) !== null)) return next();
       throw new ApiError(403, 'remote-access', 'this server does not answer other machines in plain HTTP', { next: NEEDS_TLS });
     },
     install(app) {

@@ -1,7 +1,9 @@
 /**
- * The route that reports the state of the mesh of numbered agents that `skein mesh up` runs, for the console's map and charts.
+ * The routes for the mesh of numbered agents that `skein mesh up` runs: its state, for the console's map and charts, and the
+ * commands that stop or repair its work.
  */
 import type { Static, TProperties, TSchema } from 'typebox';
+import { unwrap } from '../../../platform/problem.ts';
 import { callMesh, meshIsLive } from '../../../compat/mesh/index.ts';
 import { findProjectRoot } from '../../../platform/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
@@ -96,9 +98,33 @@ export const MESH_ROUTES: readonly Route[] = [
     }),
     handle: async ({ context }) => ({ mesh: await liveMesh(context) }),
   }),
+  route({
+    id: 'commandMesh',
+    method: 'POST',
+    path: '/mesh/commands',
+    summary: 'Heal or freeze a part of the standalone mesh, or give it a sentence, which may stop work but not resume it',
+    role: 'operator',
+    body: Type.Union([
+      Type.Object({ command: Type.Enum(['heal', 'freeze']), target: Text, dryRun: Flag }, { additionalProperties: false }),
+      Type.Object({ command: Type.Literal('say'), text: Text }, { additionalProperties: false }),
+    ]),
+    response: Type.Object({
+      ok: Type.Boolean({ description: 'False if the mesh could not carry out the command' }),
+      lines: Texts,
+      next: Type.String({ description: 'A command to run next, or an empty string' }),
+    }),
+    async handle({ context, body }) {
+      const request =
+        body.command === 'say'
+          ? { verb: body.command, text: body.text, tightens: true }
+          : { verb: body.command, target: body.target, plan: body.dryRun ?? false };
+      const { ok, says, next = '' } = unwrap(await callMesh(findProjectRoot(context.surface.cwd), request));
+      return { ok, lines: says.map(({ text }) => text), next };
+    },
+  }),
 ];
 
-export async function liveMesh({ surface }: ApiContext): Promise<NumberedMesh | null> {
+async function liveMesh({ surface }: ApiContext): Promise<NumberedMesh | null> {
   const place = findProjectRoot(surface.cwd);
   const live = meshIsLive(place) ? await callMesh(place, { verb: 'live' }) : null;
   return live?.ok === true ? (live.value.data as NumberedMesh) : null;

@@ -99,7 +99,6 @@ export function toUserProblem(error: unknown, report: (error: unknown) => void):
   const { status, code } = toProblemDetails(error, () => {});
   if (error instanceof SkeinError && OWN_ERRORS.has(code)) return toProblemDetails(error, report);
   if (status === 404) return notFound('there is no such message').problem;
-  // 501 comes from a node that runs an earlier version during an upgrade.
   if (status > 500) return new ApiError(503, 'unavailable', 'the service is unavailable: repeat the request').problem;
   report(error);
   return new ApiError(

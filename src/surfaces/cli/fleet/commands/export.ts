@@ -5,12 +5,7 @@ import { inEachFleet } from '../user-command.ts';
 
 export async function exportCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const found = await inEachFleet('export', flags, surface, (users, user) => users.exportUser(user));
-  const unreached = [...found.unreached];
-  if (flags.on('report')) {
-    for (const { fleet, report } of found.fleets) {
-      if (report === undefined) unreached.push(`${fleet}: it runs an earlier version, which has no report: omit --report`);
-    }
-  }
+  const { unreached } = found;
   const document = flags.on('report')
     ? {
         schema: 'skein.user-report.v1',

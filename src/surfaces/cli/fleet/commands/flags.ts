@@ -9,10 +9,11 @@ import { clean } from '../../../shared/terminal.ts';
 import { withFleet } from '../running-fleet.ts';
 
 const BOOLEANS = new Map(Object.entries({ true: true, on: true, yes: true, false: false, off: false, no: false }));
+/** The arguments of each subcommand. */
 const FORMS = new Map([
-  ['list', { words: [], options: [] }],
-  ['set', { words: ['NAME', 'VALUE'], options: ['percent', 'reason'] }],
-  ['reset', { words: ['NAME'], options: ['reason'] }],
+  ['list', []],
+  ['set', ['NAME', 'VALUE']],
+  ['reset', ['NAME']],
 ]);
 
 export async function flagsCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
@@ -41,9 +42,7 @@ export async function flagsCommand(flags: Parsed, surface: Surface): Promise<Exi
 function findUsageError(action: string, flags: Parsed): string | null {
   const form = FORMS.get(action);
   if (form === undefined) return `skein flags has no subcommand "${action}": use list, set or reset`;
-  if (flags.words.slice(1).length !== form.words.length) return `expected: ${['skein flags', action, ...form.words].join(' ')}`;
-  const misplaced = ['percent', 'reason'].find((one) => flags.text(one) !== null && !form.options.includes(one));
-  return misplaced === undefined ? null : `--${misplaced} does not apply to skein flags ${action}`;
+  return flags.words.slice(1).length === form.length ? null : `expected: ${['skein flags', action, ...form].join(' ')}`;
 }
 
 /**

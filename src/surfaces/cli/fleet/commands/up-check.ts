@@ -8,7 +8,7 @@ import { ProblemError } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../../shared/surface.ts';
 import { clean, plural } from '../../../shared/terminal.ts';
-import { operateOnHistory } from '../../deployment.ts';
+import { operate } from '../../deployment.ts';
 
 const SHOWN_MAX = 50;
 
@@ -31,8 +31,8 @@ export async function checkOpenMessages(
     ]);
     return failing.length + unread.length === 0 ? 0 : 1;
   };
-  const target = { reach: 'fleet', subject: null, fleet: name, withoutRuns: true, create: true } as const;
-  return operateOnHistory(flags, surface, target, async (deployment) => {
+  const target = { reach: 'fleet', subject: null, fleet: name, requiresCluster: false, withoutRuns: true, create: true } as const;
+  return operate(flags, surface, target, async (deployment) => {
     const missing = (what: string): ProblemError => new ProblemError({ kind: 'missing', what, next: 'pass --home or --store' });
     try {
       const source =

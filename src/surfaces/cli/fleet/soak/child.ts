@@ -48,10 +48,8 @@ async function start({ file, input, home }: SoakTarget): Promise<Outcome<string>
   });
   if (!samples.ok) return samples;
   try {
-    // Disable topics, so that the test cannot reach a real message broker. The project may use an earlier Skein release, which
-    // would reject this option. Such a release is recognized by the missing `sources` field.
-    const isolated = Object.hasOwn(definition, 'sources') ? { topics: false } : {};
-    serve(await definition.open({ home, onEvent, ...isolated }), definition, samples.value);
+    // Disable topics, so that the test cannot reach a real message broker.
+    serve(await definition.open({ home, onEvent, topics: false }), definition, samples.value);
     return { ok: true, value: definition.name };
   } catch (error) {
     return refuse({ kind: 'refused', what: `the fleet ${definition.name} did not start: ${errorMessage(error)}`, next: '' });

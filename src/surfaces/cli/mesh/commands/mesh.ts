@@ -22,11 +22,10 @@ import { findProjectRoot } from '../../../../platform/index.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import { checkLimitTargets } from '../../../../features/run/config/limits.ts';
 import { resolveSettings } from '../../config/config.ts';
-import type { Parsed } from '../../../shared/flags.ts';
+import { checkSubcommandFlags, type Parsed } from '../../../shared/flags.ts';
 import { askMesh, memberCommandsIfFleet, delay, watchMesh } from '../client.ts';
 import { hint } from '../../../shared/nearest.ts';
-import { AGENTS_MAX } from '../../help/mesh-flags.ts';
-import { checkFlags } from '../member-flags.ts';
+import { AGENTS_MAX, MESH_FLAGS } from '../../help/mesh-flags.ts';
 import { parseOnCallHours } from '../on-call.ts';
 import { sendSentence } from '../sentence.ts';
 import { emit, type ExitCode, skeinFile, streamStyle, type Surface, wantsJson } from '../../../shared/surface.ts';
@@ -70,7 +69,6 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
   const json = wantsJson(surface, flags.on('json'));
   const [action = 'status', ...words] = flags.words;
   const [first] = words;
-  unwrap(checkFlags(ACTIONS.includes(action) ? action : 'status', flags)); // a sentence accepts the same flags as `status`
   switch (action) {
     case 'members':
       if (first !== undefined) {
@@ -273,6 +271,7 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
           next: `skein mesh [${ACTIONS.join('|')}], or a sentence`,
         });
       }
+      unwrap(checkSubcommandFlags('mesh', 'sentence', MESH_FLAGS, flags));
       return sendSentence(flags, surface);
     }
   }

@@ -5,7 +5,7 @@
 import { chosenRun } from '../../../../operations/run-names.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import { checkLimitTargets } from '../../../../features/run/config/limits.ts';
-import { type Parsed, usage } from '../../../shared/flags.ts';
+import { FAIL_ON, LIMITS, LISTEN, type Parsed, REMOTE, usage } from '../../../shared/flags.ts';
 import { operatorKeyPath } from '../../halt/halting.ts';
 import { formatRaisedLimit, confirmRelaxation } from '../../confirmation.ts';
 import { liftCommand, formatHalt } from '../../../shared/summary.ts';
@@ -16,8 +16,14 @@ import { type ExitCode, type Reply, type Surface, wantsJson } from '../../../sha
 import { dailyBudgetOptions } from '../../../../features/run/config/request.ts';
 import { continuedSettings, unrepeatedFlagNotes } from '../continuing.ts';
 
+const RUN_ONLY_FLAGS = [...Object.keys({ ...LIMITS, ...REMOTE, ...LISTEN, ...FAIL_ON }), 'no-sandbox'];
+
 export async function resumeCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
-  if (flags.words[0]?.startsWith('halt/') === true) return resumeHalt(flags.words[0], flags, surface);
+  if (flags.words[0]?.startsWith('halt/') === true) {
+    const stray = flags.given.find((name) => RUN_ONLY_FLAGS.includes(name));
+    if (stray === undefined) return resumeHalt(flags.words[0], flags, surface);
+    throw new ProblemError(usage(`--${stray} applies to resuming a run, not to lifting a halt`, 'skein help resume').problem);
+  }
   const json = wantsJson(surface, flags.on('json'));
   const runs = unwrap(await openState(flags, surface, { isForRun: flags.words.length === 0 }));
   if (flags.text('reason') !== null) {

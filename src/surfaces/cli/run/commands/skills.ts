@@ -30,9 +30,6 @@ export async function skillsCommand(flags: Parsed, surface: Surface): Promise<Re
   }
   if (action === 'list' && name !== '') throw usageError('skein skills list takes no name', 'skein skills show NAME');
   if (action !== 'list' && name === '') throw usageError(`skein skills ${action} needs the name of a skill`, 'skein skills');
-  if (directory !== null && (action !== 'accept' || directory === '')) {
-    throw usageError('--dir takes a directory, and applies only to accept', 'skein skills accept NAME --dir .claude/skills');
-  }
   const runs = unwrap(await surface.openRuns(surface.cwd));
   const site = skillSite(runs.repository);
   const { skills, unreadable } = unwrap(await listSkills(site));

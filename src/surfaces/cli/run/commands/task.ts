@@ -92,9 +92,6 @@ function findUsageError(flags: Parsed): string | null {
     flags.text('text') !== null ||
     flags.text('id') !== null ||
     ['needs', 'files', 'capability'].some((name) => flags.all(name).length > 0);
-  if (action !== 'add' && (describesTask || hasFile || flags.on('wait'))) {
-    return '--text, --id, --needs, --files, --capability, --from and --wait apply only to add';
-  }
   return hasFile && (describesTask || word !== undefined)
     ? '--from takes the tasks from the file, so it cannot be combined with a title, --text, --id, --needs, --files or --capability'
     : null;

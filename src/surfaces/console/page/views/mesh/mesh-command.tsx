@@ -1,21 +1,28 @@
-/**
- * Sends commands for the mesh, such as `heal` and `freeze`, to `POST /act`, and shows the server's reply, which is lines of text.
- */
-import type { CommandReply } from './mesh-types.ts';
-import { call, toProblem, type View } from './ui.ts';
+/** Sends a command to the standalone mesh, and shows its reply. */
+import { call, toProblem, type View } from '../../ui.ts';
 
-/** Runs a command. With `plan` it changes nothing, and the reply says what it would do. */
-export function act(args: readonly string[], plan = false): Promise<CommandReply> {
-  return call<CommandReply>('/act', { method: 'POST', body: { args, plan } }).catch((error: unknown) => {
-    const { detail, next = '' } = toProblem(error);
-    return { ok: false, says: [detail], next };
+/** With `dryRun`, nothing changes, and the reply says what the command would do. */
+type MeshCommand =
+  | { readonly command: 'heal' | 'freeze'; readonly target: string; readonly dryRun?: boolean }
+  | { readonly command: 'say'; readonly text: string };
+
+export interface CommandReply {
+  readonly ok: boolean;
+  readonly lines: readonly string[];
+  readonly next: string;
+}
+
+export function commandMesh(body: MeshCommand): Promise<CommandReply> {
+  return call<CommandReply>('/api/v1/mesh/commands', { method: 'POST', body }).catch((error: unknown) => {
+    const { detail, details = [], next = '' } = toProblem(error);
+    return { ok: false, lines: [detail, ...details], next };
   });
 }
 
 export function CommandReplyNotice({ answer }: { readonly answer: CommandReply }): View {
   return (
     <div class={`notice said tone-${answer.ok ? 'ok' : 'bad'}`} role="status">
-      {answer.says.map((line) => (
+      {answer.lines.map((line) => (
         <span>{line}</span>
       ))}
       {answer.next !== '' && (

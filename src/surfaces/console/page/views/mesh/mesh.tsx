@@ -5,11 +5,11 @@
  * The map is drawn from `moment`, a snapshot of all agents. Its `cells` have one byte for each agent: the lowest three bits are
  * the agent's state number, and the value 255 means that the position has no agent.
  */
-import { act, CommandReplyNotice } from '../../act.tsx';
+import { commandMesh, type CommandReply, CommandReplyNotice } from './mesh-command.tsx';
 import { ArrivalChart, DispatchChart } from '../../charts.tsx';
 import { isDark } from '../../color-scheme.ts';
 import type { BootData } from '../../cells.ts';
-import type { CommandReply, Mesh } from '../../mesh-types.ts';
+import type { Mesh } from '../../mesh-types.ts';
 import { decodeCells, MeshMap } from '../../map.tsx';
 import { useStore } from '../../store.ts';
 import {
@@ -206,7 +206,7 @@ function CommandBox(): View {
     event.preventDefault();
     const input = (event.target as HTMLFormElement).querySelector('input')!;
     input.select(); // so that the next input replaces the text
-    if (input.value.trim() !== '') setReply(await act(['say', input.value.trim()]));
+    if (input.value.trim() !== '') setReply(await commandMesh({ command: 'say', text: input.value.trim() }));
   };
   return (
     <>
@@ -247,10 +247,13 @@ function Sector({ sector, mesh }: { readonly sector: number; readonly mesh: Mesh
   const target = `sector/${sector}`;
   const isFrozen = mesh.status.frozen.includes(target) || mesh.status.frozen.includes('mesh');
   const mayPlan = useMissingRoleReason('operator') === '';
-  // Load the plan for healing the sector, so that it is shown before the user presses the button. `act` runs a mesh command on
-  // the server. With `true` it is a dry run, and the lines in the reply's `says` describe what the command would do.
-  useEffect(() => void (mayPlan && act(['heal', target], true).then(setPlan)), [sector, offlineCount > 0]);
-  const commandHandler = (command: string) => async (): Promise<void> => setCommandReply(await act([command, target]));
+  // Load the plan for healing the sector, so that it is shown before the user presses the button.
+  useEffect(
+    () => void (mayPlan && commandMesh({ command: 'heal', target, dryRun: true }).then(setPlan)),
+    [sector, offlineCount > 0],
+  );
+  const commandHandler = (command: 'heal' | 'freeze') => async (): Promise<void> =>
+    setCommandReply(await commandMesh({ command, target }));
   return (
     <>
       <div class="panel-head">
@@ -274,10 +277,10 @@ function Sector({ sector, mesh }: { readonly sector: number; readonly mesh: Mesh
           </div>
         ))}
       </div>
-      {plan !== null && plan.says.length > 0 && (
+      {plan !== null && plan.lines.length > 0 && (
         <div class="notice said">
           <b>Heal plan</b>
-          {plan.says.map((line) => (
+          {plan.lines.map((line) => (
             <span>{line}</span>
           ))}
         </div>
