@@ -320,7 +320,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the control plane', { ti
     expect(new Set(letters.map(({ run }) => run))).toEqual(new Set(['host/flow/desk', 'host/flow/desk/1']));
     isBroken = false;
     expect((await skein(cluster, ['dlq', 'drop', letters[0].key, ...remote(cluster)])).json.done).toBe('dropped');
-    expect((await skein(cluster, ['dlq', 'retry', '--all', ...on(cluster, 'a')])).json.retried).toHaveLength(7);
+    expect((await skein(cluster, ['dlq', 'retry', '--all', '--yes', ...on(cluster, 'a')])).json.retried).toHaveLength(7);
     await until(async () => (await skein(cluster, ['flow', 'show', 'desk', ...on(cluster, 'a')])).json.agents[0].done === 7);
 
     const { events } = (await skein(cluster, ['logs', 'desk', 'clerk', '--store', cluster.store])).json;

@@ -33,7 +33,7 @@ async function openSite(cluster) {
   const file = cluster.write('access.yaml', `origins: [${devices.origin}]`);
   async function serve(index, app) {
     const { home } = app;
-    const access = await openAccess({ home, env: {}, host: '127.0.0.1', plainRemote: false, file });
+    const access = await openAccess({ home, env: {}, host: '127.0.0.1', file });
     const api = await startApi({ home, access, port: ports[index] });
     let closing;
     const stop = () => (closing ??= api.close().then(() => app.close()));

@@ -44,7 +44,7 @@ test.skipIf(!hasTools)(
     const file = join(home, 'access.yaml');
     writeFileSync(file, `origins: [${devices.origin}]`);
     const url = `https://${address}`;
-    const access = await openAccess({ home, env: {}, host: '127.0.0.1', plainRemote: false, publicUrl: url, file });
+    const access = await openAccess({ home, env: {}, host: '127.0.0.1', publicUrl: url, file });
     const api = await startApi({ fleets: [fleet({ name: 'edge', agents: [idle] })], access });
     onTestFinished(() => api.close());
     const [app] = api.fleets;

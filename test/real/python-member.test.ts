@@ -249,7 +249,7 @@ with skein.Member(**${JSON.stringify(options)}, token=lambda: next(tokens), prep
     async () => {
       const home = newHome();
       const { tlsCa: ca, tlsCert: httpsCert, tlsKey: httpsKey } = issue(home, ['server']);
-      const settings = { home, env: {}, host: '127.0.0.1', plainRemote: false, file: null, publicUrl: 'https://localhost' };
+      const settings = { home, env: {}, host: '127.0.0.1', file: null, publicUrl: 'https://localhost' };
       const { app, url, token } = await start({ access: await openAccess({ ...settings, httpsCert, httpsKey }) });
       expect((await member({ url, token, timeout_ms: 4000 }).seen('raised')).message).toContain('CERTIFICATE_VERIFY_FAILED');
       const one = await joinedMember({ url, token, ca, clock_error_s: -5 * 3600 });

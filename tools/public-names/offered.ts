@@ -1,6 +1,6 @@
 /** The public names that the source offers, as lines of the list. Runs in the repository's root. */
 import { readdirSync } from 'node:fs';
-import { COMMANDS, DEPRECATED_NAMES } from '../../src/surfaces/cli/commands.ts';
+import { COMMANDS } from '../../src/surfaces/cli/commands.ts';
 import { API_PREFIX } from '../../src/surfaces/http/route.ts';
 import { ROUTES } from '../../src/surfaces/http/routes/index.ts';
 import { USER_TOKEN_ROUTES } from '../../src/surfaces/http/user-tokens/routes.ts';
@@ -10,7 +10,7 @@ import { exportedNames } from './exports.ts';
 export async function offeredNames(): Promise<string[]> {
   return [
     ...(await exportedNames()),
-    ...[...Object.keys(COMMANDS), ...DEPRECATED_NAMES.keys()].flatMap(commandNames),
+    ...Object.keys(COMMANDS).flatMap(commandNames),
     // A client does not depend on the names of path parameters.
     ...[...ROUTES, ...USER_TOKEN_ROUTES].map(
       ({ method, path }) => `route ${method} ${API_PREFIX}${path.replaceAll(/:\w+/g, '{}')}`,
@@ -20,7 +20,7 @@ export async function offeredNames(): Promise<string[]> {
 }
 
 function commandNames(name: string): string[] {
-  const { subcommands = [], flags } = COMMANDS[DEPRECATED_NAMES.get(name) ?? name]!;
+  const { subcommands = [], flags } = COMMANDS[name]!;
   const forms = Object.entries<Flag>({ ...COMMON, ...flags }).flatMap(([long, flag]) => flagForms(long, flag));
   return [
     `command ${name}`,

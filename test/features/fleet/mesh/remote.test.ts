@@ -42,7 +42,6 @@ async function accessWith(options, yaml = '') {
     home,
     env: {},
     host: '127.0.0.1',
-    plainRemote: false,
     file: yaml ? join(home, 'access.yaml') : null,
     ...options,
   });
