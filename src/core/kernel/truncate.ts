@@ -9,3 +9,8 @@ export function truncate(text: string, max: number, marker = '…'): string {
 export function truncateAfter(text: string, count: number, marker = '…'): string {
   return text.length <= count ? text : text.slice(0, count).replace(/[\uD800-\uDBFF]$/, '') + marker;
 }
+
+/** Like `truncateAfter`, with a marker that says how long the whole text is. */
+export function truncateWithLength(text: string, count: number): string {
+  return truncateAfter(text, count, `... (${text.length} characters)`);
+}

@@ -6,8 +6,8 @@ import type { IncomingMessage } from 'node:http';
 import type { A2ARequestHandler } from '@a2a-js/sdk/server';
 import type { HttpBindings } from '@hono/node-server';
 import type { Context } from 'hono';
+import { parseJson } from '../../core/kernel/parse-json.ts';
 import { findInexactNumber } from '../../core/kernel/exact-json.ts';
-import { parseJsonOrNull } from '../shared/calls.ts';
 import type { Caller } from './fleet-tasks.ts';
 
 type Sdk = typeof import('@a2a-js/sdk') & typeof import('@a2a-js/sdk/errors') & typeof import('@a2a-js/sdk/server');
@@ -57,7 +57,7 @@ export function jsonRpcEndpoint(sdk: Sdk, handler: A2ARequestHandler): (http: Ht
     }
     const body = await readBody(http.env.incoming);
     if (body === null) return http.json(refusal(413, `the request body exceeds ${BODY_BYTES_MAX} bytes`), 413);
-    const call = parseJsonOrNull(body) as Record<string, unknown> | null;
+    const call = parseJson(body, null) as Record<string, unknown> | null;
     if (call === null || typeof call !== 'object') {
       return http.json(errorResponse(null, { code: PARSE_ERROR, message: 'the request is not a JSON object' }));
     }

@@ -25,9 +25,10 @@ import type {
   RequestContext,
   TaskStore,
 } from '@a2a-js/sdk/server';
+import { parseJson } from '../../core/kernel/parse-json.ts';
 import { exitText } from '../../core/structures/plain-names.ts';
 import { isAlive, type SurfaceRecords, type ProcessIdentity } from '../../platform/index.ts';
-import { type Call, type Calls, parseJsonOrNull, encodeTasks } from '../shared/calls.ts';
+import { type Call, type Calls, encodeTasks } from '../shared/calls.ts';
 import type { RunSummary } from '../shared/schema.ts';
 
 const WAITING_MAX = 100;
@@ -191,7 +192,7 @@ export class RunExecutor implements AgentExecutor {
     const call = await begin(signal);
     signal.addEventListener('abort', call.stop);
     if (signal.aborted) call.stop();
-    const document = parseJsonOrNull(await call.document) as
+    const document = parseJson(await call.document, null) as
       | RunSummary
       | { readonly schema: 'skein.problem.v1'; readonly what: string }
       | null;
@@ -268,7 +269,7 @@ export class RunExecutor implements AgentExecutor {
   }
 
   async #runCommand(args: readonly string[]): Promise<object> {
-    return parseJsonOrNull(await this.#options.calls.start(args).document) ?? {};
+    return parseJson(await this.#options.calls.start(args).document) ?? {};
   }
 
   readonly cancelTask = async (taskId: string): Promise<void> => {

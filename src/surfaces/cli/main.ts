@@ -5,7 +5,6 @@
  * A `Problem` is an error for the user: `what` failed, what to do `next`, and a `kind` that sets the exit code. `fail` prints a
  * problem. `conclude` prints a command's result, or the problem that it threw.
  */
-import { EncodingError, SAVE_AS_UTF8 } from '../../core/kernel/decode-text.ts';
 import { hint } from '../../core/kernel/edit-distance.ts';
 import { checkSubcommandFlags, type Parsed, parseFlags } from '../shared/flags.ts';
 import { conclude, type ExitCode, fail, streamStyle, type Surface, wantsJson } from '../shared/surface.ts';
@@ -43,10 +42,8 @@ export async function main(args: readonly string[], surface: Surface): Promise<E
     const commandResult = Promise.resolve().then(() => handler(flags.value, withSandboxFlag(surface, flags.value), COMMANDS));
     return await conclude(surface, wantsJson(surface, flags.value.on('json')), commandResult);
   } catch (error) {
-    if (error instanceof EncodingError) {
-      return fail(surface, json, { kind: 'usage', what: error.what, details: [], next: SAVE_AS_UTF8 });
-    }
-    const problem = newerFormatProblem(error as Error) ?? fileSystemProblem(error as NodeJS.ErrnoException);
+    const problem =
+      newerFormatProblem(error as Error) ?? encodingProblem(error as Error) ?? fileSystemProblem(error as NodeJS.ErrnoException);
     if (problem === null) throw error;
     return fail(surface, json, problem);
   }
@@ -84,6 +81,11 @@ function unknownCommand(name: string): Problem {
 function newerFormatProblem(error: Error): Problem | null {
   const isNewer = [error, error.cause].some((one) => (one as Error | undefined)?.name === 'NewerFormatError');
   return isNewer ? { kind: 'missing', what: error.message, details: [], next: 'upgrade Skein' } : null;
+}
+
+/** Tests the error's name, because importing its class would slow every start. */
+function encodingProblem({ name, message }: Error): Problem | null {
+  return name === 'EncodingError' ? { kind: 'usage', what: message, details: [], next: '' } : null;
 }
 
 const NO_PERMISSION = 'give this user read and write permission for that path';

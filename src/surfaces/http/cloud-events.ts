@@ -7,7 +7,7 @@ import type { Static } from 'typebox';
 import { PAYLOAD_BYTES_MAX } from '../../core/kernel/index.ts';
 import { Type } from '../../core/protocol/index.ts';
 import { ApiError } from './errors.ts';
-import { type Http, mediaType, parseJson, readBody, validated } from './request.ts';
+import { type Http, mediaType, parseBodyJson, readBody, validated } from './request.ts';
 
 export const STRUCTURED = 'application/cloudevents+json';
 export const BATCH = 'application/cloudevents-batch+json';
@@ -32,8 +32,8 @@ export type CloudEvent = Static<typeof Event>;
 export async function readCloudEvents(http: Http): Promise<readonly CloudEvent[]> {
   const type = mediaType(http.req.header('content-type'));
   const text = await readBody(http, PAYLOAD_BYTES_MAX);
-  if (type === BATCH) return (validated(Batch, parseJson(text), 'the batch') as CloudEvent[]).map(withData);
-  if (type === STRUCTURED) return [withData(validated(Event, parseJson(text), 'the event') as CloudEvent)];
+  if (type === BATCH) return (validated(Batch, parseBodyJson(text), 'the batch') as CloudEvent[]).map(withData);
+  if (type === STRUCTURED) return [withData(validated(Event, parseBodyJson(text), 'the event') as CloudEvent)];
   if (http.req.header('ce-specversion') === undefined) {
     throw new ApiError(415, 'unsupported-media-type', `send the attributes as ce- headers, or use ${STRUCTURED} or ${BATCH}`);
   }
@@ -58,7 +58,7 @@ function withData(event: CloudEvent): CloudEvent {
 function parseEventData(text: string, type: string): unknown {
   if (type.startsWith('text/')) return text;
   if (text === '') return {};
-  if (/[/+]json$/.test(type)) return parseJson(text);
+  if (/[/+]json$/.test(type)) return parseBodyJson(text);
   throw new ApiError(415, 'unsupported-media-type', `a fleet takes JSON or text as an event's data, not "${type}"`);
 }
 

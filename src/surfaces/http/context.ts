@@ -1,11 +1,12 @@
 /** What a route's handler can reach: one state directory, its repository, its fleets and its cluster. */
+import { parseJson } from '../../core/kernel/parse-json.ts';
 import type { FleetConnection } from '../../features/fleet/index.ts';
 import { Deployments } from '../../operations/deployments.ts';
 import type { ClusterSettings } from '../../operations/index.ts';
 import { Resources } from '../../operations/resources.ts';
 import type { Runs } from '../../operations/repo/index.ts';
 import type { Problem } from '../../platform/index.ts';
-import { Calls, parseJsonOrNull } from '../shared/calls.ts';
+import { Calls } from '../shared/calls.ts';
 import type { Surface } from '../shared/surface.ts';
 import type { Person } from './person.ts';
 import { ApiError, problemToApiError, unwrap } from './errors.ts';
@@ -101,7 +102,7 @@ export function openContext({
       runningCommands += 1;
       try {
         const text = await calls.start(args, undefined, stdin, { ...env, SKEIN_ON_BEHALF_OF: person.name }).document;
-        const document = parseJsonOrNull(text) as { readonly schema?: string } | null;
+        const document = parseJson(text, null) as { readonly schema?: string } | null;
         if (document === null) throw new Error(`skein ${args[0]} wrote no document: ${text}`);
         if (document.schema === 'skein.problem.v1') throw problemToApiError(document as unknown as Problem);
         return document as T;

@@ -7,11 +7,11 @@ import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { WebSocket, WebSocketServer } from 'ws';
+import { parseJson } from '../../core/kernel/parse-json.ts';
 import { isPlainObject } from '../../core/kernel/index.ts';
 import { fleetOfMemberToken, LINE_BYTES_MAX } from '../../features/fleet/index.ts';
 import { findMemberSocket, listMemberFleets } from '../../features/fleet/mesh/members/socket.ts';
 import { isLoopback, refuseUpgrade } from '../../platform/index.ts';
-import { parseJsonOrNull } from '../shared/calls.ts';
 import type { Access } from './access/index.ts';
 import { withoutBasePath } from './access/transport.ts';
 import { API_PREFIX } from './route.ts';
@@ -190,7 +190,7 @@ class Relay {
    * until the fleet has answered with `admitted`.
    */
   #admit(home: string, data: Buffer): void {
-    const line = parseJsonOrNull(data.toString());
+    const line = parseJson(data.toString(), null);
     if (!isPlainObject(line) || line['type'] !== 'admit' || (line['token'] ?? line['keys']) === undefined) {
       return this.#refuse('invalid-line', 'the first message must be {"type":"admit","token":"..."}');
     }

@@ -1,7 +1,7 @@
 /** Cursor pagination. A cursor is opaque to clients: the JSON of a position, in base64url. */
 import type { Static, TSchema } from 'typebox';
+import { parseJson } from '../../core/kernel/parse-json.ts';
 import { Type } from '../../core/protocol/index.ts';
-import { parseJsonOrNull } from '../shared/calls.ts';
 import { ApiError } from './errors.ts';
 import { violations } from './request.ts';
 
@@ -24,7 +24,7 @@ export function encodeCursor(position: unknown): string {
 /** The position in a cursor, or undefined for the first page. Throws 400 if the cursor is invalid. */
 export function decodeCursor<T extends TSchema>(cursor: string | undefined, schema: T): Static<T> | undefined {
   if (cursor === undefined) return undefined;
-  const position = parseJsonOrNull(Buffer.from(cursor, 'base64url').toString());
+  const position = parseJson(Buffer.from(cursor, 'base64url').toString(), null);
   if (position !== null && violations(schema, position).length === 0) return position as Static<T>;
   throw new ApiError(400, 'invalid-cursor', 'the cursor is not the "next" of a page of this list');
 }

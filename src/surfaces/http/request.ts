@@ -93,10 +93,10 @@ export async function readJson(http: Http, schema: TSchema, bytesMax?: number): 
   if (text !== '' && mediaType(http.req.header('content-type')) !== 'application/json') {
     throw new ApiError(415, 'unsupported-media-type', 'send the body with Content-Type: application/json');
   }
-  return validated(schema, text === '' ? {} : parseJson(text), 'the request body', 422);
+  return validated(schema, text === '' ? {} : parseBodyJson(text), 'the request body', 422);
 }
 
-export function parseJson(text: string): unknown {
+export function parseBodyJson(text: string): unknown {
   try {
     return parseExactJson(text);
   } catch (error) {

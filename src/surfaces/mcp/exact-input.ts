@@ -1,8 +1,8 @@
 /** Refuses MCP requests with a number that would be rounded. The SDK parses requests itself, so the check has to come first. */
 import { Transform } from 'node:stream';
+import { parseJson } from '../../core/kernel/parse-json.ts';
 import { findInexactNumber } from '../../core/kernel/exact-json.ts';
 import { getField } from '../../core/kernel/index.ts';
-import { parseJsonOrNull } from '../shared/calls.ts';
 
 const INVALID_PARAMS = -32_602;
 /** The SDK's own limit, which it reports when it receives more. */
@@ -13,7 +13,7 @@ export function exactToolCalls(reply: (line: string) => void): Transform {
   let rest = '';
   const check = (line: string): string => {
     const message = findInexactNumber(line);
-    const request = message === null ? null : parseJsonOrNull(line);
+    const request = message === null ? null : parseJson(line, null);
     if (getField(request, 'method') !== 'tools/call') return `${line}\n`;
     reply(
       `${JSON.stringify({ jsonrpc: '2.0', id: getField(request, 'id') ?? null, error: { code: INVALID_PARAMS, message } })}\n`,

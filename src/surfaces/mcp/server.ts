@@ -4,11 +4,12 @@
  * `reads` says whether it is read-only.
  */
 import type { CallToolResult, ServerContext } from '@modelcontextprotocol/server';
+import { parseJson } from '../../core/kernel/parse-json.ts';
 import type { MessageClient } from '../../features/fleet/index.ts';
 import { serveMemoryTools } from '../../features/run/agents/context/attempt-memory.ts';
 import type { Outcome } from '../../platform/index.ts';
 import { ProblemError } from '../../platform/problem.ts';
-import { Calls, parseJsonOrNull, encodeTasks } from '../shared/calls.ts';
+import { Calls, encodeTasks } from '../shared/calls.ts';
 import { CHECK_SETTINGS } from '../shared/flags.ts';
 import { problemDocument } from '../shared/surface.ts';
 import { exactToolCalls } from './exact-input.ts';
@@ -167,7 +168,7 @@ async function startCheck(
 }
 
 function textToToolResult(text: string): CallToolResult {
-  return toToolResult(parseJsonOrNull(text), text);
+  return toToolResult(parseJson(text, null), text);
 }
 
 /**

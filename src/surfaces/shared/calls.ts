@@ -4,6 +4,7 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
+import { parseJson } from '../../core/kernel/parse-json.ts';
 import { readProcessIdentity, type ProcessIdentity } from '../../platform/index.ts';
 import { type Parsed, RUN } from './flags.ts';
 
@@ -69,7 +70,7 @@ export class Calls {
       const lines = (partialLine + text).split('\n');
       partialLine = lines.pop()!;
       for (const line of lines) {
-        const event = parseJsonOrNull(line) as Event | null;
+        const event = parseJson(line, null) as Event | null;
         if (typeof event?.run === 'string') resolveRun(event.run);
         onLine(line, event);
       }
@@ -109,13 +110,4 @@ export function runFlagArguments(flags: Parsed): readonly string[] {
     const values = multiple === true ? flags.all(name) : [flags.text(name) ?? []].flat();
     return values.map((value) => `--${name}=${value}`);
   });
-}
-
-/** Parses JSON, or returns null if the text is not JSON. */
-export function parseJsonOrNull(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return null;
-  }
 }

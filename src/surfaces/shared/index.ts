@@ -29,7 +29,7 @@ export {
   skeinFile,
   streamStyle,
 } from './surface.ts';
-export { type Call, Calls, cliArguments, parseJsonOrNull, encodeTasks, runFlagArguments } from './calls.ts';
+export { type Call, Calls, cliArguments, encodeTasks, runFlagArguments } from './calls.ts';
 export {
   DAILY_BUDGET,
   ACCESS,
@@ -85,7 +85,6 @@ export {
   LABEL,
 } from './flag-types.ts';
 export {
-  plural,
   bytes,
   clean,
   type Cell,

@@ -1,9 +1,10 @@
 /** Phrases about a run summary that the terminal and the console share. */
+import { plural } from '../../core/kernel/plural.ts';
 import type { work } from '../../core/contracts/index.ts';
 import { labelText, NO_TEST_RAN } from '../../core/protocol/runs/completion.ts';
 import { type EvidenceDetail, evidenceLines, NOT_MEASURED } from '../../features/run/verdict/evidence-display.ts';
 import type { RunSummary } from './schema.ts';
-import { costAmount, money, plural } from './terminal.ts';
+import { costAmount, money } from './terminal.ts';
 
 export type Task = RunSummary['tasks'][number];
 export type Verdict = Task['verdicts'][number];

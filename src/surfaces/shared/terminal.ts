@@ -191,7 +191,3 @@ export function bytes(count: number | null): string {
   }
   return `${unit === 0 || value >= 100 ? Math.round(value) : value.toFixed(1)} ${units[unit]}`;
 }
-
-export function plural(count: number, one: string, pluralForm = `${one}s`): string {
-  return `${count} ${count === 1 ? one : pluralForm}`;
-}

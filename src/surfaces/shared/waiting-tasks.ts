@@ -1,10 +1,11 @@
 /** Presents the list of tasks that need a person, as JSON and as text, each with the command that deals with it. */
+import { plural } from '../../core/kernel/plural.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { spellOut } from '../../core/structures/invisible-text.ts';
 import type { TaskList, WaitingTask } from '../../operations/repo/index.ts';
 import { KIND_NAMES, runNumber } from '../../operations/run-names.ts';
 import { FINISHED_LISTED_MAX, labelCountsText } from './collapsed-tasks.ts';
-import { type Cell, clean, plural, type Style, symbol, table, wrap } from './terminal.ts';
+import { type Cell, clean, type Style, symbol, table, wrap } from './terminal.ts';
 import { titleBeside } from './titles.ts';
 
 const SHOWN_PER_KIND = 20;

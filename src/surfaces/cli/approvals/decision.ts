@@ -1,12 +1,13 @@
 /** `skein approve` and `skein reject` for fleet messages that a policy holds for approval. */
 import { resolve } from 'node:path';
+import { plural } from '../../../core/kernel/plural.ts';
 import { TOOL_TYPE } from '../../../core/structures/data-summary.ts';
 import { decideApprovals } from '../../../operations/approvals.ts';
 import type { StoredApprovals } from '../../../operations/index.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';
-import { clean, plural } from '../../shared/terminal.ts';
+import { clean } from '../../shared/terminal.ts';
 import { locationArguments } from './listing.ts';
 
 /** Records the decision on the selected messages. The command exits with 0 once every decision is durable. */

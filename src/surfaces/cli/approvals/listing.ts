@@ -1,4 +1,5 @@
 /** Renders the fleet messages that wait for approval, for `skein review`. */
+import { plural } from '../../../core/kernel/plural.ts';
 import { approvalReason } from '../../../core/structures/plain-names.ts';
 import { describeToolCall } from '../../../core/structures/data-summary.ts';
 import { spellOut } from '../../../core/structures/invisible-text.ts';
@@ -7,7 +8,7 @@ import { isApprovalId } from '../../../operations/approvals.ts';
 import type { Target } from '../../../operations/index.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { Review } from '../../shared/review.ts';
-import { clean, plural, type Style } from '../../shared/terminal.ts';
+import { clean, type Style } from '../../shared/terminal.ts';
 
 const PREVIEW_CHARS_MAX = 2000; // a message that is named on the command line is shown in full
 

@@ -1,10 +1,10 @@
 /** Reports for `skein doctor` how much of an encrypted fleet's data is still in plain text. */
+import { plural } from '../../../core/kernel/plural.ts';
 import { errorMessage } from '../../../core/kernel/index.ts';
 import type { CheckClusterOptions } from '../../../features/fleet/cluster/checks.ts';
 import { connectCluster } from '../../../features/fleet/cluster/client.ts';
 import { countPlainValues } from '../../../features/fleet/cluster/security/encrypt-stored.ts';
 import type { Finding } from '../../../operations/repo/index.ts';
-import { plural } from '../../shared/terminal.ts';
 
 const about = 'plain text';
 

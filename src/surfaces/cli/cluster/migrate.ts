@@ -1,11 +1,12 @@
 /** `skein migrate`: moves an embedded fleet into PostgreSQL. */
+import { plural } from '../../../core/kernel/plural.ts';
 import { importFleet, undoImport } from '../../../features/fleet/cluster/import.ts';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { resolveHome } from '../../shared/home.ts';
 import type { Reply, Surface } from '../../shared/surface.ts';
-import { clean, plural } from '../../shared/terminal.ts';
+import { clean } from '../../shared/terminal.ts';
 import { readClusterAddress } from './address.ts';
 
 const EXAMPLE = 'skein migrate support --store postgres://...';

@@ -1,8 +1,9 @@
 /** `skein status` for a cluster: its nodes, partitions, queues, halts, budgets and policy. */
+import { plural } from '../../../core/kernel/plural.ts';
 import { estimateSuffix } from '../../../core/kernel/cost-estimate.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
 import type { FleetStatus, NodeRow } from '../../../operations/index.ts';
-import { bytes, type Cell, clean, plural, type Style, table } from '../../shared/terminal.ts';
+import { bytes, type Cell, clean, type Style, table } from '../../shared/terminal.ts';
 import { agentTable, flowTable } from '../commands/flow.ts';
 import { attentionLines, connectorLines, scheduleLines } from '../home/status.ts';
 

@@ -1,12 +1,12 @@
 /** `skein a2a`: accepts tasks over the Agent2Agent protocol until it receives a signal. */
 import { randomBytes } from 'node:crypto';
+import { plural } from '../../../core/kernel/plural.ts';
 import { isUnspecified, serveA2a } from '../../a2a/index.ts';
 import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import { runFlagArguments } from '../../shared/calls.ts';
 import { type Address, LOOPBACK } from '../../shared/flag-types.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
-import { plural } from '../../shared/terminal.ts';
 import { exposedFleet } from '../exposed-fleet.ts';
 
 export async function a2aCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {

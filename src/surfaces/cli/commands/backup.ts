@@ -1,4 +1,5 @@
 /** `skein backup`: writes the state directory and Skein's git branches to one file or S3 object. */
+import { plural } from '../../../core/kernel/plural.ts';
 import { displayName } from '../../../core/structures/plain-names.ts';
 import { resolve } from 'node:path';
 import type { ArchiveStorage, BackupReport } from '../../../operations/backup/index.ts';
@@ -8,7 +9,7 @@ import type { Parsed } from '../../shared/flags.ts';
 import { operate } from '../deployment.ts';
 import { backupPassphrase, stepProgress } from '../backup-support.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';
-import { bytes, clean, plural } from '../../shared/terminal.ts';
+import { bytes, clean } from '../../shared/terminal.ts';
 
 export async function backupCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [name] = flags.words;

@@ -7,6 +7,7 @@
  */
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
+import { plural } from '../../../core/kernel/plural.ts';
 import { decodeText } from '../../../core/kernel/decode-text.ts';
 import type { Outcome, Problem } from '../../../platform/index.ts';
 import { catalogue, system } from '../../../core/contracts/index.ts';
@@ -24,7 +25,7 @@ import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
 import type { ExitCode, Reply, Surface } from '../../shared/surface.ts';
-import { type Cell, clean, plural, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
+import { type Cell, clean, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
 
 const ACTIONS = ['list', 'show', 'check', 'asyncapi'];
 const FILE_BYTES_MAX = 1_048_576; // the maximum message size, far above any real contract

@@ -5,6 +5,7 @@
  * A `LetterStore` has the dead letters of one owner: a run or another host. In `LetterStores`, `main` is the store that the user
  * named or else the newest run's, `hosts` are the others, and `unreadable` describes those that could not be read.
  */
+import { plural } from '../../../core/kernel/plural.ts';
 import { agentName, failureName, operationName } from '../../../core/structures/plain-names.ts';
 import { allStores, type LetterStores, type SettledLetters, settleLetters } from '../../../operations/dead-letters.ts';
 import { groupLetters, type LetterFilter, type LetterPlan, planLetters } from '../../../operations/letter-groups.ts';
@@ -13,7 +14,7 @@ import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { iso } from '../../shared/summary.ts';
 import type { Reply, Surface } from '../../shared/surface.ts';
-import { clean, plural } from '../../shared/terminal.ts';
+import { clean } from '../../shared/terminal.ts';
 import { confirmPlan } from '../confirmation.ts';
 
 type Action = 'retry' | 'drop';

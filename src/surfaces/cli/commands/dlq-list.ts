@@ -1,4 +1,5 @@
 /** `skein dlq list`. It reads the letters in pages, and keeps only the newest and the keys of the others. */
+import { plural } from '../../../core/kernel/plural.ts';
 import { agentName, contractName, failureKind, failureName, operationName } from '../../../core/structures/plain-names.ts';
 import type { host } from '../../../core/contracts/index.ts';
 import {
@@ -12,7 +13,7 @@ import {
 import { type LetterFilter, visitLetters } from '../../../operations/letter-groups.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ExitCode, Reply, Terminal } from '../../shared/surface.ts';
-import { type Cell, clean, plural, type Style, table, wrap } from '../../shared/terminal.ts';
+import { type Cell, clean, type Style, table, wrap } from '../../shared/terminal.ts';
 import { letterOwnerName } from './dlq-groups.ts';
 
 const SHOWN_MAX = 200; // text output only; the JSON document lists all

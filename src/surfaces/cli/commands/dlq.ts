@@ -5,6 +5,8 @@
  * A `LetterStore` has the dead letters of one owner, and its `settle` retries or drops them. In this file, `run` names the owner:
  * a run's number, or `host/...` for any other host.
  */
+import { plural } from '../../../core/kernel/plural.ts';
+import { parseJsonObject } from '../../../core/kernel/parse-json.ts';
 import { failureName } from '../../../core/structures/plain-names.ts';
 import { findLetter, planRetry } from '../../../operations/dead-letters.ts';
 import type { host } from '../../../core/contracts/index.ts';
@@ -21,7 +23,7 @@ import type { Parsed } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
 import { iso } from '../../shared/summary.ts';
 import { type ExitCode, type Reply, type Surface, wantsJson } from '../../shared/surface.ts';
-import { clean, plural, type Style } from '../../shared/terminal.ts';
+import { clean, type Style } from '../../shared/terminal.ts';
 
 const ACTIONS = ['list', 'groups', 'show', 'retry', 'drop'];
 const BYTES_SHOWN_MAX = 4000;
@@ -132,10 +134,6 @@ function letterText(run: string, letter: host.DeadLetter, plan: RetryPlan | null
 
 /** The data of a stored envelope, without its routing fields and signature. An unreadable envelope is returned whole. */
 function messageData(envelope: string): string {
-  try {
-    const { data } = JSON.parse(envelope) as { readonly data?: unknown };
-    return data === undefined ? envelope : `data: ${JSON.stringify(data)}`;
-  } catch {
-    return envelope;
-  }
+  const data = parseJsonObject(envelope)?.data;
+  return data === undefined ? envelope : `data: ${JSON.stringify(data)}`;
 }

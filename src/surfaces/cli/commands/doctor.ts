@@ -3,6 +3,7 @@
  * subject (`about`), a description (`what`) and a suggested fix (`next`). Its state is `fit` (passed), `less` (warning) or
  * `missing` (failed).
  */
+import { plural } from '../../../core/kernel/plural.ts';
 import { displayName } from '../../../core/structures/plain-names.ts';
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -18,7 +19,7 @@ import type { Parsed } from '../../shared/flags.ts';
 import type { DoctorDocument } from '../../shared/schema.ts';
 import { liftCommand, formatHalt } from '../../shared/summary.ts';
 import { emit, type ExitCode, skeinFile, type Surface, wantsJson } from '../../shared/surface.ts';
-import { beside, clean, pad, plural, type Style, symbol, wrap } from '../../shared/terminal.ts';
+import { beside, clean, pad, type Style, symbol, wrap } from '../../shared/terminal.ts';
 
 const LINES_MAX = 6; // per finding; the JSON document has the full text
 /**

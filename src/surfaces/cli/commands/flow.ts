@@ -9,6 +9,7 @@
  */
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { plural } from '../../../core/kernel/plural.ts';
 import { isFleet } from '../../../features/fleet/brand.ts';
 import type { Agent } from '../../../features/fleet/engine/open.ts';
 import type { Fuzzed } from '../../../features/fleet/engine/testing/fuzz.ts';
@@ -23,7 +24,7 @@ import { flowDocument } from '../../shared/status-document.ts';
 import { hint } from '../../shared/nearest.ts';
 import { iso } from '../../shared/summary.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
-import { type Cell, clean, plural, type Style, symbol, table } from '../../shared/terminal.ts';
+import { type Cell, clean, type Style, symbol, table } from '../../shared/terminal.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
 import { operate } from '../deployment.ts';
 

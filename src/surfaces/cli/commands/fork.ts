@@ -1,11 +1,11 @@
 /**
  * `skein fork`: creates a new run from the state of another run at one of its ledger entries. The original run is not changed.
  */
+import { plural } from '../../../core/kernel/plural.ts';
 import { chosenRun } from '../../../operations/run-names.ts';
 import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { Reply, Surface } from '../../shared/surface.ts';
-import { plural } from '../../shared/terminal.ts';
 
 export async function forkCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const runs = unwrap(await surface.openRuns(surface.cwd));

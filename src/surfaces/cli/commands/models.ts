@@ -1,4 +1,5 @@
 /** `skein models serve`: load-balances the user's model servers behind one address, until a signal stops it. */
+import { plural } from '../../../core/kernel/plural.ts';
 import type { ModelServers, ModelsOptions } from '../../../features/models/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { ProblemError, unwrap } from '../../../platform/problem.ts';
@@ -6,7 +7,7 @@ import { type Address, LOOPBACK, type Pair } from '../../shared/flag-types.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { Painter } from '../run/progress.ts';
 import { type Reply, streamStyle, type Surface } from '../../shared/surface.ts';
-import { clip, plural, type Style, symbol } from '../../shared/terminal.ts';
+import { clip, type Style, symbol } from '../../shared/terminal.ts';
 
 const EXAMPLE = 'skein models serve http://gpu1:8000 http://gpu2:8000';
 const PORT = 4321;

@@ -8,6 +8,7 @@
  * - A *case* is a test: a request with its expected decision.
  */
 import { dirname, join, resolve } from 'node:path';
+import { plural } from '../../../core/kernel/plural.ts';
 import { EncodingError } from '../../../core/kernel/decode-text.ts';
 import { readText } from '../../shared/text-file.ts';
 import type { StoredPolicy } from '../../../operations/index.ts';
@@ -27,7 +28,7 @@ import { isHomeNamed } from '../../shared/home.ts';
 import { hint } from '../../shared/nearest.ts';
 import { iso } from '../../shared/summary.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
-import { clean, plural, type Style } from '../../shared/terminal.ts';
+import { clean, type Style } from '../../shared/terminal.ts';
 import { operate } from '../deployment.ts';
 
 const SUBCOMMANDS = ['check', 'test', 'shadow', 'activate', 'rollback', 'explain', 'grant', 'accept'];

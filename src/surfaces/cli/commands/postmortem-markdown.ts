@@ -3,11 +3,12 @@
  * says how many entries of some kind there are, and cites the first and the last. Recorded text is escaped, so that it stays text
  * wherever the document is rendered.
  */
+import { plural } from '../../../core/kernel/plural.ts';
 import { displayName, recordText } from '../../../core/structures/plain-names.ts';
 import type { Citation, Counted, EventKind, HaltAccount, Postmortem } from '../../../operations/ledger/postmortem/types.ts';
 import { formatDuration } from '../../../core/kernel/index.ts';
 import { iso } from '../../shared/summary.ts';
-import { clean, plural } from '../../shared/terminal.ts';
+import { clean } from '../../shared/terminal.ts';
 
 /** The rows of the Impact table: each kind of event with its label. `flag` is a change to a feature flag. */
 const IMPACT: readonly (readonly [EventKind, string])[] = [

@@ -1,5 +1,6 @@
 /** Tells in a few lines what a verified proof shows. It uses only the proved facts. */
-import { truncateAfter } from '../../../core/kernel/truncate.ts';
+import { plural } from '../../../core/kernel/plural.ts';
+import { truncateWithLength } from '../../../core/kernel/truncate.ts';
 import { recordText } from '../../../core/structures/plain-names.ts';
 import { getField, type Json } from '../../../core/kernel/index.ts';
 import { referencedBlob } from '../../../core/protocol/stored-payload.ts';
@@ -7,7 +8,7 @@ import type { ProvedFact } from '../../../features/fleet/inspect/proof-check.ts'
 import { CALLBACK_STEP } from '../../../features/fleet/engine/client/callbacks.ts';
 import { parseStepKey, SharedValuesByItem, type StepEntry } from '../../../features/fleet/engine/storage/payloads.ts';
 import { iso } from '../../shared/summary.ts';
-import { clean, plural } from '../../shared/terminal.ts';
+import { clean } from '../../shared/terminal.ts';
 
 const VALUE_CHARS = 120;
 
@@ -75,16 +76,12 @@ function describeDecision(body: Fields, text: (field: string, of?: unknown) => s
 /** The result of a step is stored as JSON text (`isText`). */
 function showEnding({ value, error }: Fields, isText = false): string {
   if (error !== undefined) return `failed with ${show(getField(error, 'message'))}`;
-  return isText && typeof value === 'string' ? shorten(value) : show(value);
+  return isText && typeof value === 'string' ? truncateWithLength(value, VALUE_CHARS) : show(value);
 }
 
 function show(value: unknown): string {
   const blob = referencedBlob(value);
   return blob === null
-    ? shorten(JSON.stringify(value ?? null))
+    ? truncateWithLength(JSON.stringify(value ?? null), VALUE_CHARS)
     : `(${blob.bytes} bytes, in the blob ${blob.sha256.slice(0, 12)})`;
-}
-
-function shorten(text: string): string {
-  return truncateAfter(text, VALUE_CHARS, `... (${text.length} characters)`);
 }

@@ -1,6 +1,7 @@
 /**
  * `skein proof`: exports the history of one message as a proof that an auditor can verify, or checks such a proof with `--check`.
  */
+import { plural } from '../../../core/kernel/plural.ts';
 import { parseExactJson } from '../../../core/kernel/exact-json.ts';
 import { copyJson, type Json, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import { checkMessageProof } from '../../../features/fleet/inspect/proof-check.ts';
@@ -10,7 +11,7 @@ import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ExitCode, Reply, Surface } from '../../shared/surface.ts';
-import { clean, plural } from '../../shared/terminal.ts';
+import { clean } from '../../shared/terminal.ts';
 import { operate } from '../deployment.ts';
 import { readPeriod } from '../period.ts';
 import { summarizeFacts } from './proof-summary.ts';

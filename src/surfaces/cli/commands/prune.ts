@@ -1,4 +1,5 @@
 /** `skein prune`: deletes the old history of flows, shards, memories and other hosts. */
+import { plural } from '../../../core/kernel/plural.ts';
 import { pruneHistory } from '../../../operations/history.ts';
 import type { PrunedHost } from '../../../operations/ledger/prune.ts';
 import { displayName } from '../../../platform/host-address.ts';
@@ -6,7 +7,7 @@ import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { iso } from '../../shared/summary.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';
-import { bytes, clean, plural, type Style } from '../../shared/terminal.ts';
+import { bytes, clean, type Style } from '../../shared/terminal.ts';
 import { operate } from '../deployment.ts';
 import { parseAge } from '../../../operations/age.ts';
 

@@ -2,11 +2,12 @@
  * `skein replay`: feeds a run's recorded inputs through this build's actors and compares the results. It starts no agent and
  * changes nothing.
  */
+import { plural } from '../../../core/kernel/plural.ts';
 import { chosenRun } from '../../../operations/run-names.ts';
 import { unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { Reply, Surface } from '../../shared/surface.ts';
-import { clean, plural } from '../../shared/terminal.ts';
+import { clean } from '../../shared/terminal.ts';
 
 export async function replayCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const runs = unwrap(await surface.openRuns(surface.cwd));

@@ -1,5 +1,6 @@
 /** `skein restore`: restores a backup from a file or an S3 object, either completely or not at all. */
 import { resolve } from 'node:path';
+import { plural } from '../../../core/kernel/plural.ts';
 import type { ArchiveStorage, RestoreReport } from '../../../operations/backup/index.ts';
 import { isObjectUrl, withObjectStorage } from '../../../operations/object-storage.ts';
 import { ProblemError } from '../../../platform/problem.ts';
@@ -7,7 +8,7 @@ import type { Parsed } from '../../shared/flags.ts';
 import { operate } from '../deployment.ts';
 import { backupPassphrase, stepProgress } from '../backup-support.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';
-import { clean, plural } from '../../shared/terminal.ts';
+import { clean } from '../../shared/terminal.ts';
 
 export async function restoreCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [name] = flags.words;

@@ -1,11 +1,12 @@
 /** `skein simulate fleet.ts`: runs the user's fleet in virtual time, and compares runs under faults with one that has none. */
 import { resolve } from 'node:path';
+import { plural } from '../../../core/kernel/plural.ts';
 import { compareUnderFaults, type Comparison } from '../../../features/fleet/testing/compare.ts';
 import { errorMessage, shellWord } from '../../../core/kernel/index.ts';
 import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
-import { clean, plural } from '../../shared/terminal.ts';
+import { clean } from '../../shared/terminal.ts';
 import { loadFleet } from '../fleet/load.ts';
 import { sampleInputs } from '../fleet/sample-inputs.ts';
 

@@ -6,11 +6,12 @@
  * `invited` to an operation: `inWindow` committed on time, and `onReceipt` would have been on time under the simpler strategy of
  * acting when the message arrives. `extra` counts additional messages to standby agents.
  */
+import { plural } from '../../../core/kernel/plural.ts';
 import { type SimulatedOperation, simulateMesh } from '../../../compat/mesh/simulate.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
-import { clean, plural } from '../../shared/terminal.ts';
+import { clean } from '../../shared/terminal.ts';
 
 const DEFAULTS = { agents: 30_000, operations: 6, 'warm-up': 12 } as const;
 const INAPPLICABLE_FLAGS = ['seeds', 'input', 'messages', 'hosts', 'storm', 'without', 'only', 'codec', 'trace'];

@@ -6,11 +6,12 @@
  * simulation has a hash of all its events, which shows whether two simulations were identical.
  */
 import { createHash } from 'node:crypto';
+import { plural } from '../../../core/kernel/plural.ts';
 import type { FaultClass, FleetRequest, SimulatedFailure, SimulatedSeed } from '../../../features/simulate/index.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
-import { plural, type Style, symbol } from '../../shared/terminal.ts';
+import { type Style, symbol } from '../../shared/terminal.ts';
 
 const FAILED_SHOWN_MAX = 20;
 

@@ -5,6 +5,7 @@
  * In a report, `sound` means that verification passed. `signed` is the number of entries that a checkpoint covers, and
  * `witnessed` says how many a witness has countersigned.
  */
+import { plural } from '../../../core/kernel/plural.ts';
 import type { LedgerReport } from '../../../features/run/index.ts';
 import type { Verification } from '../../../operations/index.ts';
 import type { ClusterLedgers, FleetLedgers } from '../../../operations/ledger/index.ts';
@@ -14,7 +15,7 @@ import { displayName } from '../../../platform/host-address.ts';
 import { verificationDocument } from '../../shared/documents.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode, Surface, Reply } from '../../shared/surface.ts';
-import { clean, plural, type Style } from '../../shared/terminal.ts';
+import { clean, type Style } from '../../shared/terminal.ts';
 import { operate } from '../deployment.ts';
 import { verifyOnceSigned } from './first-signature.ts';
 import { printCheckpoint, printProof, readFileOrObject, isLedgerSound } from './verify-output.ts';

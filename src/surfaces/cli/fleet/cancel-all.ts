@@ -1,9 +1,10 @@
 /** `skein cancel --all`: cancels the unfinished messages that match, after a confirmation. */
+import { plural } from '../../../core/kernel/plural.ts';
 import type { MessageFilter } from '../../../features/fleet/index.ts';
 import { cancelMessages, planCancel } from '../../../operations/message-cancel.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
-import { clean, plural } from '../../shared/terminal.ts';
+import { clean } from '../../shared/terminal.ts';
 import { confirmPlan } from '../confirmation.ts';
 import { operate } from '../deployment.ts';
 import { withFleet } from './running-fleet.ts';

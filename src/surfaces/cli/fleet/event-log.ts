@@ -1,4 +1,5 @@
 /** The output of `skein up`: one line per event, for a person or as JSON. */
+import { plural } from '../../../core/kernel/plural.ts';
 import { recordText } from '../../../core/structures/plain-names.ts';
 import type { FleetDefinition, FleetEvent } from '../../../features/fleet/index.ts';
 import type { TicketStatus } from '../../../operations/index.ts';
@@ -6,7 +7,7 @@ import type { Problem } from '../../../platform/index.ts';
 import { type TraceContext, traceIds } from '../../../core/ports/trace-context.ts';
 import { errorLines } from '../../shared/error-text.ts';
 import { streamStyle, type Surface } from '../../shared/surface.ts';
-import { clean, plural, type Style, table } from '../../shared/terminal.ts';
+import { clean, type Style, table } from '../../shared/terminal.ts';
 import { contractShortName } from './running-fleet.ts';
 
 /** Events of the command itself, as opposed to those that the running fleet reports. */

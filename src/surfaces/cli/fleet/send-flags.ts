@@ -1,4 +1,5 @@
 /** Reads the flags of `skein send` that are options of the message. */
+import { parseJson } from '../../../core/kernel/parse-json.ts';
 import { errorMessage } from '../../../core/kernel/index.ts';
 import { acceptSendOptions, type DeliveryOptions, type SendOptions } from '../../../features/fleet/engine/client/send-options.ts';
 import { ProblemError } from '../../../platform/problem.ts';
@@ -28,9 +29,5 @@ function parseAttributeValue(text: string): string | number | boolean {
   if (text === 'true' || text === 'false') return text === 'true';
   // Convert to a number only if no digit is lost, so that 007 and a 20-digit order number stay text.
   if (Number.isFinite(Number(text)) && String(Number(text)) === text) return Number(text);
-  try {
-    return text.startsWith('"') ? (JSON.parse(text) as string) : text;
-  } catch {
-    return text;
-  }
+  return text.startsWith('"') ? (parseJson(text, text) as string) : text;
 }

@@ -5,6 +5,7 @@
  * callback. `clean` removes control characters from text for the terminal.
  */
 import { resolve } from 'node:path';
+import { plural } from '../../../core/kernel/plural.ts';
 import { HALT_MODES } from '../../../core/protocol/halts/halt-levels.ts';
 import { participantName } from '../../../operations/halt-text.ts';
 import { haltScope, type OrderedHalt, orderHalt } from '../../../operations/halts.ts';
@@ -17,7 +18,7 @@ import type { Parsed } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
 import { liftCommand, iso } from '../../shared/summary.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';
-import { clean, plural, type Style } from '../../shared/terminal.ts';
+import { clean, type Style } from '../../shared/terminal.ts';
 import { operate } from '../deployment.ts';
 
 const NAMES_MAX = 20; // keeps the line readable; the JSON document lists all

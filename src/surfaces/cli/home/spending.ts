@@ -1,11 +1,12 @@
 /** Reads and renders the spending in `skein status`: a summary of the last week or, with `--spending`, tables. */
+import { plural } from '../../../core/kernel/plural.ts';
 import { formatSpending } from '../../../core/kernel/cost-estimate.ts';
 import { FLOW_HOST } from '../../../operations/host-names.ts';
 import type { Deployment, Spending, SpendingTable, Status } from '../../../operations/index.ts';
 import { readSpending } from '../../../operations/spending.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import { hideLogins } from '../../shared/surface.ts';
-import { type Cell, clean, money, plural, type Style, table } from '../../shared/terminal.ts';
+import { type Cell, clean, money, type Style, table } from '../../shared/terminal.ts';
 
 const SUMMARY_DAYS = 7;
 const SUMMARY_NAMES = 3;

@@ -1,9 +1,10 @@
 /** `skein memory embed`: embeds the memories that have no vector yet. */
+import { plural } from '../../../core/kernel/plural.ts';
 import type { MemoryAccess } from '../../../features/memory/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';
-import { clean, plural } from '../../shared/terminal.ts';
+import { clean } from '../../shared/terminal.ts';
 import { done } from './outcomes.ts';
 import type { PrintResult } from './output.ts';
 

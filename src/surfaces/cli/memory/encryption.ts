@@ -2,12 +2,13 @@
  * `skein memory card | encrypt | revoke`: manages end-to-end encrypted scopes. Members can read such a scope, and relays only
  * store it. A scope that replicas share is a federation, and `sealed` marks an encrypted one.
  */
+import { plural } from '../../../core/kernel/plural.ts';
 import type { Card, MemoryAccess } from '../../../features/memory/index.ts';
 import { expandScopeName } from '../../../operations/memory/targets.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';
-import { plural, symbol } from '../../shared/terminal.ts';
+import { symbol } from '../../shared/terminal.ts';
 import type { PrintResult } from './output.ts';
 
 /** Prints this replica's card: the public identity with which others add it to a scope. */

@@ -9,12 +9,13 @@
  * - `recipients` are the agents that were given a copy.
  * - `sameText` lists separate memories with the same text, which remain.
  */
+import { plural } from '../../../core/kernel/plural.ts';
 import { dropScope, type Erasure, type KeptMemory } from '../../../features/memory/index.ts';
 import { runsThatUsed } from '../../../features/run/agents/context/pending-memories.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { usage } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';
-import { clean, plural } from '../../shared/terminal.ts';
+import { clean } from '../../shared/terminal.ts';
 import { done, MEMORY_ID, authorName, invalidMemoryId, memoryNotFound, tryWithMemory } from './outcomes.ts';
 import type { PrintResult } from './output.ts';
 import { refuseIfOpen, type Target } from './targets.ts';

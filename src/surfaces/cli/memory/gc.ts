@@ -1,11 +1,12 @@
 /** `skein memory gc`: erases memories that were archived long ago. */
+import { plural } from '../../../core/kernel/plural.ts';
 import type { KeptMemory, MemoryAccess } from '../../../features/memory/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { memory } from '../../../core/contracts/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';
 import type { PrintResult } from './output.ts';
-import { bytes, plural } from '../../shared/terminal.ts';
+import { bytes } from '../../shared/terminal.ts';
 import { notErasedLine } from './forget.ts';
 import { DAY_MS, done } from './outcomes.ts';
 

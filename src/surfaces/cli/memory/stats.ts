@@ -6,13 +6,14 @@
  * - `troubles` are problems with replication.
  * - `sealed` means end-to-end encrypted.
  */
+import { plural } from '../../../core/kernel/plural.ts';
 import { isOtherAgentsScope, type MemoryAccess } from '../../../features/memory/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ExitCode } from '../../shared/surface.ts';
 import type { PrintResult } from './output.ts';
-import { bytes, type Cell, clean, plural, symbol, table } from '../../shared/terminal.ts';
+import { bytes, type Cell, clean, symbol, table } from '../../shared/terminal.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
 import { done } from './outcomes.ts';
 

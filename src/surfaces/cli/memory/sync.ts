@@ -7,6 +7,7 @@ import { spawn } from 'node:child_process';
 import { existsSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { type Duplex, duplexPair } from 'node:stream';
+import { plural } from '../../../core/kernel/plural.ts';
 import {
   type MemoryOptions,
   sharing,
@@ -18,7 +19,7 @@ import {
 import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
-import { bytes, type Cell, clean, plural, symbol, table } from '../../shared/terminal.ts';
+import { bytes, type Cell, clean, symbol, table } from '../../shared/terminal.ts';
 import { resolveWithCommand } from './conflicts.ts';
 import { withNamedScope, readTrust } from './serve.ts';
 import { findSyncPeer } from './sync-peer.ts';

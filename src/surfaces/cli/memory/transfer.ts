@@ -1,5 +1,6 @@
 /** `skein memory import | export`: reads and writes JSON Lines and Markdown. */
 import { relative, resolve } from 'node:path';
+import { plural } from '../../../core/kernel/plural.ts';
 import { exportMemories, importMemories, type MemoryAccess, MemoryImportError } from '../../../features/memory/index.ts';
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import { expandScopeName } from '../../../operations/memory/targets.ts';
@@ -7,7 +8,7 @@ import { sharedUserScope, userScopes } from '../../../operations/memory/users.ts
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { ExitCode, Surface } from '../../shared/surface.ts';
-import { clean, plural, symbol } from '../../shared/terminal.ts';
+import { clean, symbol } from '../../shared/terminal.ts';
 import { done } from './outcomes.ts';
 import type { PrintResult } from './output.ts';
 

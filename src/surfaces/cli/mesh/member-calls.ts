@@ -7,6 +7,7 @@
  * The exit code is 0 on success, 3 if a halt, a policy, a budget or the state of the mesh prevented it, and otherwise 1.
  */
 import { randomUUID } from 'node:crypto';
+import { plural } from '../../../core/kernel/plural.ts';
 import { createMeshClient } from '../../../features/fleet/client/connect.ts';
 import type { ActResult, FleetConnection } from '../../../features/fleet/index.ts';
 import { gatherThrough } from '../../../features/fleet/mesh/gather/gather-client.ts';
@@ -16,7 +17,7 @@ import type { Problem } from '../../../platform/index.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
-import { clean, plural, type Style } from '../../shared/terminal.ts';
+import { clean, type Style } from '../../shared/terminal.ts';
 import { jsonArgument, typeNamed, withFleet } from '../fleet/running-fleet.ts';
 import { actOptions, gatherOptions } from './member-flags.ts';
 import type { CascadeResult } from '../../../features/fleet/engine/definition/mesh-types.ts';

@@ -1,5 +1,6 @@
 /** `skein mesh conflicts`, `incidents` and `report` for a running fleet. */
 import { writeFile } from 'node:fs/promises';
+import { plural } from '../../../core/kernel/plural.ts';
 import { createMeshClient } from '../../../features/fleet/client/connect.ts';
 import type { FleetConnection } from '../../../features/fleet/index.ts';
 import type { History } from '../../../features/fleet/mesh/history.ts';
@@ -16,7 +17,6 @@ import { fleetMeshPage } from '../../report/fleet-mesh-page.ts';
 import { meshDocument } from '../../shared/documents.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
-import { plural } from '../../shared/terminal.ts';
 import { withFleet } from '../fleet/running-fleet.ts';
 import { meshLines } from './client.ts';
 import type { MeshHealth } from './members.ts';

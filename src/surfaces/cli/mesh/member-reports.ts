@@ -1,4 +1,5 @@
 /** `skein mesh kpis` and `skein mesh daily` for a running fleet. */
+import { plural } from '../../../core/kernel/plural.ts';
 import { createMeshClient } from '../../../features/fleet/client/connect.ts';
 import type { History } from '../../../features/fleet/mesh/history.ts';
 import { dailyChecks, meshKpis } from '../../../features/fleet/mesh/reports.ts';
@@ -6,7 +7,6 @@ import { checklistLine, kpiLines } from '../../../features/mesh/kpis.ts';
 import { meshDocument } from '../../shared/documents.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
-import { plural } from '../../shared/terminal.ts';
 import { withFleet } from '../fleet/running-fleet.ts';
 import { meshLines } from './client.ts';
 

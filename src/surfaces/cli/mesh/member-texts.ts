@@ -3,6 +3,7 @@
  * halt, a policy or a budget prevented it, 4 if no member matches, and otherwise 1.
  */
 import { randomUUID } from 'node:crypto';
+import { plural } from '../../../core/kernel/plural.ts';
 import { formatDuration, SkeinError } from '../../../core/kernel/index.ts';
 import { createMeshClient } from '../../../features/fleet/client/connect.ts';
 import { gatherThrough } from '../../../features/fleet/mesh/gather/gather-client.ts';
@@ -17,7 +18,7 @@ import { ProblemError } from '../../../platform/problem.ts';
 import type { Pair, TargetTime } from '../../shared/flag-types.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
-import { clean, plural } from '../../shared/terminal.ts';
+import { clean } from '../../shared/terminal.ts';
 import { withFleet } from '../fleet/running-fleet.ts';
 import { MEMBER_VETO } from './member-calls.ts';
 import { announceAssignee, announcePeople } from './people-notice.ts';

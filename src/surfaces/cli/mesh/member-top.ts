@@ -1,9 +1,10 @@
 /** `skein top` for a running fleet. It reads the totals of each sector, cluster and agent, and lists no members. */
+import { plural } from '../../../core/kernel/plural.ts';
 import type { FleetConnection } from '../../../features/fleet/index.ts';
 import type { FlowStatus } from '../../../features/fleet/engine/index.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, streamStyle, type Surface } from '../../shared/surface.ts';
-import { clean, plural, type Style, table } from '../../shared/terminal.ts';
+import { clean, type Style, table } from '../../shared/terminal.ts';
 import { withFleet } from '../fleet/running-fleet.ts';
 import { Painter } from '../run/progress.ts';
 import { clusterLines, healthLines, type MeshHealth } from './members.ts';

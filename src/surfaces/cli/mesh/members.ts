@@ -3,6 +3,7 @@
  * Freezing *quarantines* a member, which is then not invited to actions or gathers until it is *healed* (or thawed). Each cluster
  * and sector of members also has a circuit breaker, which healing resets.
  */
+import { plural } from '../../../core/kernel/plural.ts';
 import { createMeshClient } from '../../../features/fleet/client/connect.ts';
 import { isFunctionId, isTokenId } from '../../../features/fleet/keys/token-ids.ts';
 import type { FleetMesh, MeshMember } from '../../../features/fleet/index.ts';
@@ -16,7 +17,7 @@ import { type Parsed, usage } from '../../shared/flags.ts';
 import { resolveHome } from '../../shared/home.ts';
 import { hint } from '../../shared/nearest.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
-import { clean, plural, type Style, table } from '../../shared/terminal.ts';
+import { clean, type Style, table } from '../../shared/terminal.ts';
 import { contractShortName, typeNamed, withFleet } from '../fleet/running-fleet.ts';
 
 export type MeshHealth = Awaited<ReturnType<FleetMesh['status']>>;

@@ -10,8 +10,9 @@
  *
  * `symbol` names its glyphs after the task states of a run, such as `landed`. Here they are only shapes.
  */
+import { plural } from '../../../core/kernel/plural.ts';
 import { escalatedText, type MeshTop } from '../../../compat/mesh/index.ts';
-import { type Cell, clean, clip, plural, type Style, symbol, table, type Tone } from '../../shared/terminal.ts';
+import { type Cell, clean, clip, type Style, symbol, table, type Tone } from '../../shared/terminal.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
 
 const CELLS_MAX = 300;

@@ -1,4 +1,5 @@
 /** Renders the result of `skein check` for a terminal, and as Markdown for a pull request. */
+import { plural } from '../../../core/kernel/plural.ts';
 import { truncate } from '../../../core/kernel/truncate.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import { completionText, labelText } from '../../../core/protocol/runs/completion.ts';
@@ -15,7 +16,7 @@ import {
 import type { Problem } from '../../../platform/index.ts';
 import { verdictDocument } from '../../shared/summary.ts';
 import { checkResultText } from '../../shared/summary-text.ts';
-import { clean, plural, type Style, symbol, table, money } from '../../shared/terminal.ts';
+import { clean, type Style, symbol, table, money } from '../../shared/terminal.ts';
 import { objectionLines } from './objection-text.ts';
 import { verdictRow } from './report.ts';
 

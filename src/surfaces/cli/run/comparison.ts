@@ -3,10 +3,11 @@
  * are compared only on the tasks that they have in common, and any difference in their tasks, base commit, checks or attempt
  * limit is reported. Does no I/O.
  */
+import { plural } from '../../../core/kernel/plural.ts';
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import { isRejected } from '../../shared/attempt-text.ts';
 import type { Comparison, RunSummary } from '../../shared/schema.ts';
-import { type Cell, clean, costAmount, plural, type Style, table, wrap } from '../../shared/terminal.ts';
+import { type Cell, clean, costAmount, type Style, table, wrap } from '../../shared/terminal.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
 
 type Task = RunSummary['tasks'][number];

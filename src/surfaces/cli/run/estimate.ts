@@ -2,6 +2,7 @@
  * Estimates a run that has tasks but no agent, by simulating it. The code and the JSON output call this a *rehearsal*. It reports
  * the expected time, attempts and cost, with every assumption. The text says "would", because nothing was run.
  */
+import { plural } from '../../../core/kernel/plural.ts';
 import type { Problem } from '../../../platform/index.ts';
 import type { Rehearsal } from '../../../features/run/index.ts';
 import type { Parsed } from '../../shared/flags.ts';
@@ -9,7 +10,7 @@ import { prepareRunFromFlags, type PreparedRun } from './request.ts';
 import type { RehearsalDocument } from '../../shared/schema.ts';
 import { type ExitCode, fail, streamStyle, type Surface } from '../../shared/surface.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
-import { money, plural, type Style, symbol, wrap } from '../../shared/terminal.ts';
+import { money, type Style, symbol, wrap } from '../../shared/terminal.ts';
 
 const RECENT_RUNS_MAX = 5; // recent runs to search for measured check durations
 

@@ -1,5 +1,6 @@
 /** The second half of `skein init`: tries the jobs, shows their results, and offers a person to repair or leave out one that fails. */
 import { structuredPatch } from 'diff';
+import { plural } from '../../../core/kernel/plural.ts';
 import { formatTimeLimit } from '../../../core/kernel/duration.ts';
 import { jobEntry, jobYaml } from '../../../features/run/config/write-jobs.ts';
 import type { PlannedJob, Prepared, RunRequest } from '../../../features/run/index.ts';
@@ -14,7 +15,7 @@ import type { Parsed } from '../../shared/flags.ts';
 import type { InitDocument } from '../../shared/schema.ts';
 import { verdictDocument } from '../../shared/summary.ts';
 import { fail, skeinFile, streamStyle, type Surface } from '../../shared/surface.ts';
-import { clean, money, plural, type Style, table } from '../../shared/terminal.ts';
+import { clean, money, type Style, table } from '../../shared/terminal.ts';
 import { buildRunRequest, resolveSettings } from '../config/config.ts';
 import { omissionReason } from '../config/skein-yaml.ts';
 import { askYesOrNo } from '../questions.ts';

@@ -2,11 +2,12 @@
  * Renders a run's plan for `skein plan`: the task order, time estimates, critical path, limits and every command that would run.
  * Also renders the short summary before a run starts. Does no I/O.
  */
+import { plural } from '../../../core/kernel/plural.ts';
 import type { Prepared } from '../../../features/run/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import type { Settings } from '../config/config.ts';
 import { maxAttemptCount } from '../../shared/summary.ts';
-import { bytes, type Cell, clean, clock, money, plural, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
+import { bytes, type Cell, clean, clock, money, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
 import { formatDuration, formatTimeLimit, NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
 import { jobLines } from './job-text.ts';
 import { titleBeside } from '../../shared/titles.ts';

@@ -6,6 +6,7 @@
  * Some stored names differ from the words shown: a task that is `open` was given up ("not done"), and an attempt that is
  * `refused` was rejected. A probe's `says` describes what it looks for, and an attempt's `said` is the agent's last message.
  */
+import { plural } from '../../../core/kernel/plural.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { violationText } from '../../../core/structures/plain-names.ts';
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
@@ -15,19 +16,7 @@ import { withRunningLanes } from '../../../features/run/projection.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import { type Activity, activityText } from '../../shared/agent-activity.ts';
 import { attemptCountText, attemptRole, isRejected, newlySentBack } from '../../shared/attempt-text.ts';
-import {
-  type Cell,
-  clean,
-  clip,
-  clock,
-  costAmount,
-  money,
-  plural,
-  type Style,
-  symbol,
-  table,
-  wrap,
-} from '../../shared/terminal.ts';
+import { type Cell, clean, clip, clock, costAmount, money, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
 import { formatDuration, NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
 import { newAlerts } from './events.ts';
 import { checkResultText, checkStatusText, concernsUser, hasCheckPassed, stateText } from '../../shared/summary-text.ts';

@@ -11,6 +11,7 @@
  * The array passed to `table` lists the columns to narrow if it is too wide. `beside` wraps text next to a label, given the
  * label's width and the most lines to show.
  */
+import { plural } from '../../../core/kernel/plural.ts';
 import { exitText, ruleName, taskDetailText } from '../../../core/structures/plain-names.ts';
 import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
 import { fileListText, unusableOutputLines, describeObjections } from '../../../features/run/verdict/evidence-display.ts';
@@ -18,7 +19,7 @@ import { attemptCountText, attemptName, byNumber, isRejected } from '../../share
 import { changeNotes, conflictNotes, conflictText } from '../../shared/change-notes.ts';
 import { collapsedLines, groupTasks, type TaskGroups } from '../../shared/collapsed-tasks.ts';
 import type { RunSummary } from '../../shared/schema.ts';
-import { beside, type Cell, clean, clip, plural, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
+import { beside, type Cell, clean, clip, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
 import { titleBeside } from '../../shared/titles.ts';
 import {

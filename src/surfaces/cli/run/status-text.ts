@@ -1,4 +1,5 @@
 /** Renders `skein status`: the tasks that need a person, one run with its tasks and cost, and the other hosts. */
+import { plural } from '../../../core/kernel/plural.ts';
 import { taskDetailText } from '../../../core/structures/plain-names.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import type { Status } from '../../../operations/index.ts';
@@ -13,19 +14,7 @@ import { concernsUser, costText, continueCommands, outcomeText, stateText } from
 import { attemptCost, liftCommand, formatHalt, iso } from '../../shared/summary.ts';
 import { usageLimitText } from '../../shared/usage-limits.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';
-import {
-  bytes,
-  type Cell,
-  clean,
-  clock,
-  costAmount,
-  money,
-  plural,
-  type Style,
-  symbol,
-  table,
-  wrap,
-} from '../../shared/terminal.ts';
+import { bytes, type Cell, clean, clock, costAmount, money, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
 import { labelText } from '../../../core/protocol/runs/completion.ts';
 import { titleBeside } from '../../shared/titles.ts';

@@ -1,11 +1,12 @@
 /** `skein shards spawn` and `retire` for the shards of a fleet: each adds or retires one instance. */
 import { randomUUID } from 'node:crypto';
+import { plural } from '../../../core/kernel/plural.ts';
 import type { FleetConnection, ScaleOutcome } from '../../../features/fleet/index.ts';
 import type { FleetShardReading } from '../../../operations/fleet-shards.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
-import { clean, plural } from '../../shared/terminal.ts';
+import { clean } from '../../shared/terminal.ts';
 import { withFleet } from '../fleet/running-fleet.ts';
 
 const DECISION_MS = 60_000;

@@ -1,11 +1,12 @@
 /** `skein forget --list`, `--apply` and `--none`: carry the erasures over a restore. */
+import { plural } from '../../../../core/kernel/plural.ts';
 import { getField } from '../../../../core/kernel/index.ts';
 import { applyErasures, emptyErasureList, type ErasureList, exportErasures } from '../../../../operations/erasure-list.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { resolveHome } from '../../../shared/home.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
-import { clean, plural } from '../../../shared/terminal.ts';
+import { clean } from '../../../shared/terminal.ts';
 import { readClusterAddress } from '../../cluster/address.ts';
 import { readFileOrObject } from '../../commands/verify-output.ts';
 

@@ -1,8 +1,9 @@
 /** `skein forget`: erases an end user. */
+import { plural } from '../../../../core/kernel/plural.ts';
 import { ProblemError } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
-import { clean, plural } from '../../../shared/terminal.ts';
+import { clean } from '../../../shared/terminal.ts';
 import { inEachFleet } from '../user-command.ts';
 
 export async function forgetCommand(flags: Parsed, surface: Surface): Promise<Reply> {

@@ -6,11 +6,12 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
+import { plural } from '../../../../core/kernel/plural.ts';
 import { formatDuration, shellWord } from '../../../../core/kernel/index.ts';
 import { unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
-import { clean, plural } from '../../../shared/terminal.ts';
+import { clean } from '../../../shared/terminal.ts';
 import { applyEnvFiles } from '../env-file.ts';
 import { defaultFleetFile } from '../load.ts';
 import { OUTPUT_FILE } from '../soak/fleet-process.ts';

@@ -1,4 +1,5 @@
 /** `skein up --check`: tests the open messages of a fleet against the code in its file, and starts nothing. */
+import { plural } from '../../../../core/kernel/plural.ts';
 import type { FleetDefinition } from '../../../../features/fleet/index.ts';
 import { clusterSource } from '../../../../features/fleet/inspect/cluster-source.ts';
 import { embeddedSource, type FleetSource } from '../../../../features/fleet/inspect/source.ts';
@@ -7,7 +8,7 @@ import { SkeinError } from '../../../../core/kernel/index.ts';
 import { ProblemError } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../../shared/surface.ts';
-import { clean, plural } from '../../../shared/terminal.ts';
+import { clean } from '../../../shared/terminal.ts';
 import { operate } from '../../deployment.ts';
 
 const SHOWN_MAX = 50;

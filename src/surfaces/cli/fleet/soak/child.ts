@@ -6,6 +6,7 @@
  * child reports back.
  */
 import { readdirSync } from 'node:fs';
+import { sum } from '../../../../core/kernel/collections.ts';
 import type {
   FleetDefinition,
   FleetEvent,
@@ -97,21 +98,20 @@ function crash(detail: string): never {
 
 async function measure(fleet: RunningFleet): Promise<Reading> {
   const [{ agents, outputs }, letters] = await Promise.all([fleet.status(), fleet.deadLetters()]);
-  const sum = (count: (agent: (typeof agents)[number]) => number): number => agents.reduce((total, one) => total + count(one), 0);
   globalThis.gc!();
   const { heapUsed, external, rss } = process.memoryUsage();
   return {
     heapBytes: heapUsed + external,
     rssBytes: rss,
     handles: readdirSync('/dev/fd').length + process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length,
-    queued: sum(({ waiting }) => waiting),
-    running: sum(({ running }) => running),
-    suspended: sum(({ suspended, awaitingApproval }) => suspended + awaitingApproval),
+    queued: sum(agents, ({ waiting }) => waiting),
+    running: sum(agents, ({ running }) => running),
+    suspended: sum(agents, ({ suspended, awaitingApproval }) => suspended + awaitingApproval),
     // Take the larger of two counts, because either can be too low. `letters` is only the first page of dead letters, and
     // `given_up` (an agent's count of messages that failed for good) omits policy denials.
     deadLetters: Math.max(
       letters.length,
-      sum(({ given_up: count }) => count),
+      sum(agents, ({ given_up: count }) => count),
     ),
     firstDeadLetter: letters[0] === undefined ? null : `${letters[0].type}: ${letters[0].detail}`,
     outputs: outputs.last,

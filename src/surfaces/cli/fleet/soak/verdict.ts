@@ -1,5 +1,5 @@
 /** Derives the findings and the verdict of `skein soak` from the measurements of a run. Does no I/O. */
-import { plural } from '../../../shared/terminal.ts';
+import { plural } from '../../../../core/kernel/plural.ts';
 import { type Growth, judgeGrowth, type Minimum, totalRise, type Trend } from './growth.ts';
 import type { SoakRun } from './run.ts';
 

@@ -3,6 +3,7 @@
  * score is a weighted sum of four `parts`: accuracy, contribution, efficiency and trust. Each is computed from past attempts, and
  * older attempts count less.
  */
+import { plural } from '../../../../core/kernel/plural.ts';
 import { HALF_LIFE_DAYS, WEIGHTS } from '../../../../features/run/history/reputation/score.ts';
 import type { AgentProfile } from '../../../../features/run/history/reputation/types.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
@@ -10,7 +11,7 @@ import type { Parsed } from '../../../shared/flags.ts';
 import { hint } from '../../../shared/nearest.ts';
 import { iso } from '../../../shared/summary.ts';
 import { type Reply, skeinFile, type Surface } from '../../../shared/surface.ts';
-import { type Cell, clean, money, plural, type Style, table, wrap } from '../../../shared/terminal.ts';
+import { type Cell, clean, money, type Style, table, wrap } from '../../../shared/terminal.ts';
 import { definedAgents } from '../../config/config.ts';
 
 const ACTIONS = ['list', 'show', 'reset'];

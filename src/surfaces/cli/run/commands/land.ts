@@ -2,6 +2,7 @@
  * `skein land`: checks a run's changes again on top of the current HEAD, and moves the checked-out branch. No other command moves
  * that branch.
  */
+import { plural } from '../../../../core/kernel/plural.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { countUnfinished } from '../../../../features/run/task-rounds.ts';
 import { listTasks } from '../../../../operations/repo/open.ts';
@@ -13,7 +14,7 @@ import { failOnExit } from '../continuing.ts';
 import { conflictResolutionOptions } from '../resolve-options.ts';
 import { verdictDocument } from '../../../shared/summary.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
-import { clean, plural, table, wrap } from '../../../shared/terminal.ts';
+import { clean, table, wrap } from '../../../shared/terminal.ts';
 
 export async function landCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const runs = unwrap(await surface.openRuns(surface.cwd));

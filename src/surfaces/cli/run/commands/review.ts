@@ -2,6 +2,7 @@
  * `skein review`: lists the fleet messages and the tasks of all runs that need a person, with the reasons. For named tasks it also
  * shows the diffs.
  */
+import { plural } from '../../../../core/kernel/plural.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { readReview, type Review, reviewDocument } from '../../../shared/review.ts';
 import { locationArguments, messageLines, reviewTarget } from '../../approvals/listing.ts';
@@ -13,7 +14,7 @@ import { objectionLines, quotedLines } from '../objection-text.ts';
 import { heldLines, verdictRow } from '../report.ts';
 import { arrangeDiff, diffLines } from '../review-diff.ts';
 import type { Surface, Reply } from '../../../shared/surface.ts';
-import { clean, plural, type Style, table, wrap } from '../../../shared/terminal.ts';
+import { clean, type Style, table, wrap } from '../../../shared/terminal.ts';
 import { PENDING_TESTS_NOTE } from '../../../shared/change-notes.ts';
 
 type Shown = Review['shown'][number];

@@ -1,4 +1,5 @@
 /** `skein run`: prepares a run, shows its plan and limits, starts it, and supervises it until it ends. */
+import { plural } from '../../../../core/kernel/plural.ts';
 import type { Prepared } from '../../../../features/run/index.ts';
 import type { Problem } from '../../../../platform/index.ts';
 import { planId } from '../../../../features/run/plan/plan-id.ts';
@@ -8,7 +9,6 @@ import { prepareRunFromFlags } from '../request.ts';
 import { failUnprepared, failWithEstimate } from '../estimate.ts';
 import { superviseRun, createRunDisplay } from '../supervise.ts';
 import { type ExitCode, type Surface, wantsJson } from '../../../shared/surface.ts';
-import { plural } from '../../../shared/terminal.ts';
 
 export async function runCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));

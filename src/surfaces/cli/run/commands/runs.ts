@@ -1,4 +1,5 @@
 /** `skein runs`: lists the runs of this repository, shows a run's summary or its unfinished tasks, and removes runs. */
+import { plural } from '../../../../core/kernel/plural.ts';
 import type { Runs } from '../../../../operations/repo/index.ts';
 import type { RunCost, RunRow } from '../../../../features/run/index.ts';
 import { listTasks } from '../../../../operations/repo/open.ts';
@@ -12,7 +13,7 @@ import { openTasks, runReportLines } from '../report.ts';
 import { stopReasonText } from '../../../shared/summary-text.ts';
 import { iso } from '../../../shared/summary.ts';
 import { emit, type ExitCode, type Reply, type Surface, wantsJson } from '../../../shared/surface.ts';
-import { bytes, type Cell, costAmount, plural, type Style, table } from '../../../shared/terminal.ts';
+import { bytes, type Cell, costAmount, type Style, table } from '../../../shared/terminal.ts';
 
 const ACTIONS = ['list', 'show', 'open', 'drop', 'prune'];
 const KEEP_RUNS = 20;

@@ -3,6 +3,7 @@
  * proposes one for a failure that keeps recurring, and accepting it writes the file into the repository.
  */
 import { dirname, relative } from 'node:path';
+import { plural } from '../../../../core/kernel/plural.ts';
 import {
   acceptSkill,
   listSkills,
@@ -17,7 +18,7 @@ import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { hint } from '../../../shared/nearest.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
-import { clean, plural, type Style, wrap } from '../../../shared/terminal.ts';
+import { clean, type Style, wrap } from '../../../shared/terminal.ts';
 
 const ACTIONS = ['list', 'show', 'accept', 'reject'];
 

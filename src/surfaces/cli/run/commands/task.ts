@@ -1,4 +1,5 @@
 /** `skein task`: adds a task or a file of tasks to a live run, cancels a task, or dismisses tasks. */
+import { plural } from '../../../../core/kernel/plural.ts';
 import type { Runs } from '../../../../operations/repo/index.ts';
 import { chosenRunForTask, runNumber, completeTaskIds } from '../../../../operations/run-names.ts';
 import { namedTasks } from '../../../shared/held-tasks.ts';
@@ -10,7 +11,7 @@ import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { taskDocument } from '../../../shared/summary.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
-import { clean, plural } from '../../../shared/terminal.ts';
+import { clean } from '../../../shared/terminal.ts';
 
 export async function taskCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const misuse = findUsageError(flags);

@@ -3,12 +3,12 @@
  * the partitions of its cluster. To settle a dead letter is to retry or drop it.
  */
 import type { Static } from 'typebox';
+import { parseJson } from '../../../../core/kernel/parse-json.ts';
 import { host as own } from '../../../../core/contracts/index.ts';
 import type { Json } from '../../../../core/kernel/index.ts';
 import { countDroppedInvalid, type FoundLetter, getLetters, type LetterStore, planRetry } from '../../../../operations/index.ts';
 import { ProblemError } from '../../../../platform/index.ts';
 import { Type } from '../../../../core/protocol/index.ts';
-import { parseJsonOrNull } from '../../../shared/calls.ts';
 import { iso } from '../../../shared/summary.ts';
 import type { ApiContext } from '../../context.ts';
 import { ApiError, unwrap } from '../../errors.ts';
@@ -190,7 +190,7 @@ function planRetryOrReject(found: FoundLetter, from: string | undefined): Return
 
 /** Parses the envelope that a dead letter stores as text. Returns an empty object if there is none. */
 function parseMessage({ bytes }: own.DeadLetter): { readonly correlation?: string; readonly data?: Json } {
-  return parseJsonOrNull(bytes ?? '') ?? {};
+  return parseJson(bytes ?? '') ?? {};
 }
 
 function summarizeLetter({ host, fleet }: LetterStore, letter: own.DeadLetter): LetterSummary {

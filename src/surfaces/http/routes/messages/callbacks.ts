@@ -3,13 +3,13 @@
  * The token in that URL is the only credential, so responses reveal no more than the sender needs.
  */
 import type { IncomingMessage } from 'node:http';
+import { parseJson } from '../../../../core/kernel/parse-json.ts';
 import { parseCallbackToken } from '../../../../features/fleet/engine/client/callbacks.ts';
 import { SkeinError } from '../../../../core/kernel/index.ts';
 import { Type } from '../../../../core/protocol/index.ts';
-import { parseJsonOrNull } from '../../../shared/calls.ts';
 import { ApiError, notFound, toProblemDetails } from '../../errors.ts';
 import { FleetParams, fleetMessageMethods } from '../../fleet-requests.ts';
-import { type Http, mediaType, parseJson, readBody } from '../../request.ts';
+import { type Http, mediaType, parseBodyJson, readBody } from '../../request.ts';
 import { type Route, route } from '../../route.ts';
 
 const BODY_BYTES_MAX = 4 * 2 ** 20;
@@ -47,8 +47,8 @@ async function readData(http: Http): Promise<unknown> {
   const text = await readBody(http, BODY_BYTES_MAX);
   if (text === '') return {};
   const isJson =
-    /[/+]json$/.test(mediaType(http.req.header('content-type'))) || (/^\s*[[{]/.test(text) && parseJsonOrNull(text) !== null);
-  return isJson ? parseJson(text) : text;
+    /[/+]json$/.test(mediaType(http.req.header('content-type'))) || (/^\s*[[{]/.test(text) && parseJson(text) !== undefined);
+  return isJson ? parseBodyJson(text) : text;
 }
 
 /**

@@ -1,6 +1,7 @@
 /**
  * The routes that read the state of a message, search messages by their attributes, and follow the stream that a handler writes.
  */
+import { parseJson } from '../../../../core/kernel/parse-json.ts';
 import type { FleetConnection } from '../../../../features/fleet/client/connection.ts';
 import { remoteAccess } from '../../../../features/fleet/client/remote-access.ts';
 import type { MessageAccess } from '../../../../features/fleet/engine/client/message-access.ts';
@@ -8,7 +9,6 @@ import type { FindOptions } from '../../../../features/fleet/engine/client/messa
 import type { StreamEvent, StreamOptions } from '../../../../features/fleet/engine/streams/stream-events.ts';
 import { openStream } from '../../../../features/fleet/engine/streams/stream-reader.ts';
 import { Type } from '../../../../core/protocol/index.ts';
-import { parseJsonOrNull } from '../../../shared/calls.ts';
 import type { ServerEvent } from '../../events.ts';
 import { accessTo, FleetParams, fleetMessageMethods, MessageParams, requestUser, USER } from '../../fleet-requests.ts';
 import { PAGE, Page } from '../../pagination.ts';
@@ -77,7 +77,7 @@ export const MESSAGE_PROGRESS_ROUTES: readonly Route[] = [
     response: Page(Message),
     async handle({ context, params, query: { user, ...query }, signal }) {
       // Text that is not JSON is passed on as it is, and `find` rejects it.
-      const attributes = (parseJsonOrNull(query.attributes) ?? query.attributes) as FindOptions['attributes'];
+      const attributes = (parseJson(query.attributes) ?? query.attributes) as FindOptions['attributes'];
       const { messages, next } = await fleetMessageMethods(await context.fleet(params.fleet), signal).find({
         ...query,
         attributes,
