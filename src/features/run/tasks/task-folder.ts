@@ -93,9 +93,11 @@ function readFiles(path: string, found: readonly Found[]): FolderFile[] | null {
       files.push({ ...file, text: entry === null ? '' : decodeText(readFileSync(join(path, file.name)), 'the file') });
     } catch (error) {
       // Without its state, the file of a finished task is reported too. Other tasks may depend on its id.
-      if (error instanceof EncodingError)
+      if (error instanceof EncodingError) {
         files.push({ ...file, state: null, text: '', problem: { what: error.what, todo: SAVE_AS_UTF8 } });
-      else files.push({ ...file, text: '', problem: cannotOpen(error) });
+      } else {
+        files.push({ ...file, text: '', problem: cannotOpen(error) });
+      }
     }
   }
   return files;

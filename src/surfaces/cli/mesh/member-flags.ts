@@ -2,7 +2,7 @@
 import type { ActOptions } from '../../../features/fleet/index.ts';
 import type { GatherOptions } from '../../../platform/gather-types.ts';
 import type { Pair, TargetTime } from '../../shared/flag-types.ts';
-import { type Parsed } from '../../shared/flags.ts';
+import type { Parsed } from '../../shared/flags.ts';
 import type { CascadeOptions } from '../../../features/fleet/engine/definition/mesh-types.ts';
 
 export function actOptions(flags: Parsed, now: number): ActOptions & CascadeOptions {
