@@ -2,6 +2,7 @@
  * Builds the list of problems that need an operator's attention, for `skein status` and the inbox: halts, pending approvals, dead
  * letters, exhausted budgets, and unhealthy hosts, nodes and partitions.
  */
+import { plural } from '../core/kernel/plural.ts';
 import type { ConnectorStatus } from '../features/fleet/index.ts';
 import type { FlowSnapshot } from '../features/fleet/engine/index.ts';
 import type { HaltRow, HostHealth, StoredHost } from '../platform/index.ts';
@@ -113,7 +114,7 @@ export function haltAttention(halt: HaltRow): Attention {
 }
 
 export function deadLetterAttention(subject: string, count: number, next: string): Attention[] {
-  return count === 0 ? [] : [{ kind: 'dead-letters', subject, what: pluralize(count, 'dead letter'), next }];
+  return count === 0 ? [] : [{ kind: 'dead-letters', subject, what: plural(count, 'dead letter'), next }];
 }
 
 /**
@@ -124,10 +125,10 @@ export function flowAttention({ name, status }: FlowSnapshot): readonly Attentio
   const subject = `host/flow/${name}`;
   const held = [
     ...status.agents.map(
-      ({ name: agent, awaitingApproval: count }) => [count, `${pluralize(count, 'message')} of ${agent}`] as const,
+      ({ name: agent, awaitingApproval: count }) => [count, `${plural(count, 'message')} of ${agent}`] as const,
     ),
-    [status.heldToolCalls, pluralize(status.heldToolCalls ?? 0, 'tool call')] as const,
-    [status.heldOutputs, pluralize(status.heldOutputs ?? 0, 'output')] as const,
+    [status.heldToolCalls, plural(status.heldToolCalls ?? 0, 'tool call')] as const,
+    [status.heldOutputs, plural(status.heldOutputs ?? 0, 'output')] as const,
   ];
   const approvals = held.flatMap(([count = 0, what]): Attention[] =>
     count > 0 ? [{ kind: 'approval', subject, what: `${what} awaiting approval`, next: 'skein review' }] : [],
@@ -143,21 +144,17 @@ export function flowAttention({ name, status }: FlowSnapshot): readonly Attentio
   const stalls = status.agents.flatMap(({ name: agent, breaker, waiting, awaitingBudget = 0, budget }): Attention[] => {
     const found: Attention[] = [];
     if (breaker !== undefined && waiting > 0) {
-      const what = `the circuit breaker of ${agent} is open since ${new Date(breaker.since).toISOString()}, with ${pluralize(waiting, 'message')} waiting: ${breaker.error}`;
+      const what = `the circuit breaker of ${agent} is open since ${new Date(breaker.since).toISOString()}, with ${plural(waiting, 'message')} waiting: ${breaker.error}`;
       found.push({ kind: 'breaker', subject, what, next: 'fix the cause; the first success closes it' });
     }
     // Messages that wait for budget may proceed once a running step releases its reservation (`reserved`). So they are stuck only
     // if there is none. An exhausted budget was already reported above.
     const isStuck = [budget, status.budget].every((one) => one?.exhausted !== true && one?.reserved === undefined);
     if (awaitingBudget > 0 && isStuck) {
-      const what = `${pluralize(awaitingBudget, 'message')} of ${agent} would reserve more than the budget has left`;
+      const what = `${plural(awaitingBudget, 'message')} of ${agent} would reserve more than the budget has left`;
       found.push({ kind: 'budget', subject, what, next: 'raise the budget and restart the fleet' });
     }
     return found;
   });
   return [...approvals, ...budgets, ...stalls];
-}
-
-function pluralize(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }

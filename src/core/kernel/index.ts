@@ -58,7 +58,6 @@ export { shellWord, singleQuoted } from './shell-quote.ts';
 export type { findInexactNumber, parseExactJson } from './exact-json.ts';
 export type { naturalExp, naturalLog } from './math.ts';
 export type { chunkDecoder, decodeText, EncodingError, markedEncoding, NOT_UTF8, SAVE_AS_UTF8 } from './decode-text.ts';
-export type { isJson } from './is-json.ts';
 export type { estimateFlag, estimateSuffix, formatSpending } from './cost-estimate.ts';
 export type { ShellQuote, ShellToken, shellTokens } from './shell-tokens.ts';
 export type { shortenNote } from './shorten-note.ts';

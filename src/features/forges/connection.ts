@@ -3,6 +3,7 @@
  * timeouts, redirects and rate limits, and classifies failures as `ForgeError`s. It never retries.
  */
 import { readFileSync } from 'node:fs';
+import { parseJson } from '../../core/kernel/parse-json.ts';
 import { decodeText, EncodingError } from '../../core/kernel/decode-text.ts';
 import { errorMessage } from '../../core/kernel/index.ts';
 import { ForgeError } from '../../core/ports/forge-error.ts';
@@ -191,7 +192,7 @@ export class Connection {
     // A file is refused with a page or with XML. A storage host's 401 says nothing about the token.
     const isFileRefused = file !== undefined && [400, 401, 403].includes(status);
     if (isFileRefused && !hadToken) return { status, headers, text, json: null };
-    const json = parseJson(text);
+    const json = text === '' ? null : parseJson(text);
     return this.#classify({ status, headers, text, json: isFileRefused ? (json ?? null) : json });
   }
 
@@ -295,14 +296,6 @@ async function readLogTail({ body }: Response): Promise<string> {
     if (text.length > 2 * LOG_CHARACTERS_MAX) text = logTail(text);
   }
   return logTail(text);
-}
-
-function parseJson(text: string): unknown {
-  try {
-    return text === '' ? null : JSON.parse(text);
-  } catch {
-    return undefined;
-  }
 }
 
 /**

@@ -3,6 +3,7 @@
  * which the next call continues.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { parseJsonObject } from '../../core/kernel/parse-json.ts';
 import type { LedgerEntry } from '../../core/ports/index.ts';
 import { decodeLedgerHeader, type LedgerKind } from '../../core/protocol/ledger.ts';
 import type { LedgerSource } from './sources.ts';
@@ -89,10 +90,5 @@ export function readEntry(ledger: string, { index, header, body }: LedgerEntry):
 
 /** Parses an entry's body. Returns null unless it is a JSON object, so the result is null for an encrypted body. */
 export function parseEntryBody({ text }: ReadEntry): Readonly<Record<string, unknown>> | null {
-  try {
-    const value: unknown = JSON.parse(text ?? 'null');
-    return typeof value === 'object' && !Array.isArray(value) ? (value as Record<string, unknown> | null) : null;
-  } catch {
-    return null;
-  }
+  return parseJsonObject(text ?? '');
 }

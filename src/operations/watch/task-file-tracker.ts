@@ -5,8 +5,8 @@
 import { appendFile, mkdir, readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { parseJson } from '../../core/kernel/parse-json.ts';
 import type { work } from '../../core/contracts/index.ts';
-import { isJson } from '../../core/kernel/is-json.ts';
 import { sha256Hex } from '../../core/kernel/index.ts';
 import type { Tracker } from '../../features/forges/index.ts';
 import { type ListedTasks, listTasks, type ReadingOptions } from '../../features/run/index.ts';
@@ -177,7 +177,8 @@ function taskContent(task: work.TaskSpec): Omit<KnownTicket, 'file' | 'misread'>
 
 async function readStored(file: string): Promise<KnownTickets | null> {
   const text = await readFile(file, 'utf8').catch(orEmpty);
-  return isJson(text) ? new Map((JSON.parse(text) as KnownTicket[]).map((ticket) => [ticket.id, ticket])) : null;
+  const tickets = parseJson(text) as KnownTicket[] | undefined;
+  return tickets === undefined ? null : new Map(tickets.map((ticket) => [ticket.id, ticket]));
 }
 
 function isSame(a: ListedTasks, b: ListedTasks | null): boolean {

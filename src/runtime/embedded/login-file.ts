@@ -3,6 +3,8 @@
  * account. A sandboxed agent works on a copy of the user's file, and either side may refresh a login. A refresh token can be
  * redeemed only once, so the login survives only if the newest token is kept.
  */
+import { parseJsonObject } from '../../core/kernel/parse-json.ts';
+
 export type Entries = Readonly<Record<string, unknown>>;
 
 const REFRESH_TOKEN = /^refresh(?:_?token)?$/i;
@@ -17,12 +19,7 @@ const AGE_MS_MAX = 8 * 24 * 3_600_000;
 
 /** Returns null unless the text is a complete JSON object. */
 export function parseEntries(text: string): Entries | null {
-  try {
-    const value: unknown = JSON.parse(text);
-    return typeof value === 'object' && !Array.isArray(value) ? (value as Entries | null) : null;
-  } catch {
-    return null;
-  }
+  return parseJsonObject(text) as Entries | null;
 }
 
 export function containsLogin(entries: Entries | null): entries is Entries {

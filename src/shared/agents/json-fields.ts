@@ -2,16 +2,12 @@
  * Reads fields from JSON lines printed by an untrusted program. These functions never throw, and return null for an invalid
  * value.
  */
+import { parseJsonObject } from '../../core/kernel/parse-json.ts';
 
 export type Fields = Record<string, unknown>;
 
 export function parse(line: string): Fields | null {
-  if (!line.trimStart().startsWith('{')) return null;
-  try {
-    return object(JSON.parse(line));
-  } catch {
-    return null;
-  }
+  return line.trimStart().startsWith('{') ? parseJsonObject(line) : null;
 }
 
 export function object(value: unknown): Fields | null {

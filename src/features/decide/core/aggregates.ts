@@ -1,4 +1,5 @@
 /** The aggregates of a window. Each is computed from the window's values, so no rounding error accumulates between events. */
+import { sum } from '../../../core/kernel/collections.ts';
 
 interface Aggregate {
   /** The fewest values for which it is defined. */
@@ -8,7 +9,6 @@ interface Aggregate {
 
 type Name = 'count' | 'sum' | 'mean' | 'min' | 'max' | 'stddev' | 'change' | 'drawdown';
 
-const sum = (values: readonly number[]): number => values.reduce((a, b) => a + b, 0);
 const max = (values: readonly number[]): number => values.reduce((a, b) => Math.max(a, b));
 
 function stddev(values: readonly number[]): number {

@@ -4,6 +4,7 @@
  *
  * Each arm's state is a `Moments`: the `count` and `mean` of its rewards, and the sum of their squared deviations (`squares`).
  */
+import { sum } from '../../../core/kernel/collections.ts';
 import { checkArgument, checkOptions, is, type Random, seededRandom } from '../../../core/kernel/index.ts';
 import { banditStateRule, type Choice, chooseBestArm, armEntry, someArms } from './arms.ts';
 import { type Moments, NO_MOMENTS, someMoments, withObservation } from './moments.ts';
@@ -91,9 +92,8 @@ function gaussianScores(arms: readonly Moments[], random: Random): number[] {
   if (arms.some(({ count }) => count < GAUSSIAN_SAMPLES_MIN)) {
     return arms.map(({ count, mean }) => (count < GAUSSIAN_SAMPLES_MIN ? Number.MAX_VALUE : mean));
   }
-  const sum = (term: (arm: Moments) => number): number => arms.reduce((total, arm) => total + term(arm), 0);
-  const total = sum(({ count }) => count);
-  const overall = sum(({ count, mean }) => count * mean) / total;
-  const variance = sum(({ count, mean, squares }) => (squares + count * (mean - overall) * (mean - overall)) / total);
+  const total = sum(arms, ({ count }) => count);
+  const overall = sum(arms, ({ count, mean }) => count * mean) / total;
+  const variance = sum(arms, ({ count, mean, squares }) => (squares + count * (mean - overall) * (mean - overall)) / total);
   return arms.map(({ count, mean, squares }) => mean + (sampleStudent(random, count) * Math.sqrt(squares + variance)) / count);
 }

@@ -2,6 +2,7 @@
  * Manages one external worker process, which handles several messages at once over a JSON-lines protocol. It splits the output
  * into lines, routes each to its attempt, and kills the process if it violates the protocol or ignores a cancellation.
  */
+import { parseJson } from '../../../core/kernel/parse-json.ts';
 import { findInexactNumber } from '../../../core/kernel/exact-json.ts';
 import { errorMessage, PAYLOAD_BYTES_MAX } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
@@ -138,10 +139,6 @@ export class WorkerProcess {
 }
 
 function parseLine(text: string): Line | null {
-  try {
-    const line = JSON.parse(text) as Partial<Line> | null;
-    return typeof line?.type === 'string' && typeof line.id === 'string' ? (line as Line) : null;
-  } catch {
-    return null;
-  }
+  const line = parseJson(text) as Partial<Line> | null | undefined;
+  return typeof line?.type === 'string' && typeof line.id === 'string' ? (line as Line) : null;
 }

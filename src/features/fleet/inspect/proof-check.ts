@@ -7,6 +7,7 @@
  * - Separately, each node signs reports on what its sector's members did in the mesh.
  */
 import { hash } from 'node:crypto';
+import { parseJson } from '../../../core/kernel/parse-json.ts';
 import { equalBytes, type Json, errorMessage } from '../../../core/kernel/index.ts';
 import { noteKey, type NoteKey, openNote } from '../../../core/protocol/checkpoint.ts';
 import { decodeLedgerHeader, type LedgerHeader, ledgerLeafFromHash } from '../../../core/protocol/ledger.ts';
@@ -166,15 +167,11 @@ function verifyEntry(proof: EntryProof, keys: readonly NoteKey[], signers: Set<s
   requireValid(isIncluded && origin === proof.origin, `entry ${index} is not in the signed ledger`);
   const signer = noteKey(verified.key, sha256);
   signers.add(signer);
-  return { header, signer, body: proof.body === null ? '(erased)' : parseEntryBody(bytes(proof.body)) };
-}
-
-function parseEntryBody(bytes: Buffer): Json {
-  try {
-    return JSON.parse(bytes.toString()) as Json;
-  } catch {
-    return '(encrypted)';
-  }
+  return {
+    header,
+    signer,
+    body: proof.body === null ? '(erased)' : (parseJson(bytes(proof.body).toString(), '(encrypted)') as Json),
+  };
 }
 
 /**

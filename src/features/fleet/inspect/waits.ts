@@ -8,6 +8,7 @@
  *
  * The fleet's `outline` is its stored description, which includes the agents' limits.
  */
+import { plural } from '../../../core/kernel/plural.ts';
 import { displayName } from '../../../platform/host-address.ts';
 import { operationName } from '../../../core/structures/plain-names.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
@@ -140,7 +141,7 @@ class WaitReader {
         kind: 'call',
         name,
         behind,
-        reason: `Waits for ${operationName(name) === name ? `${pluralize(behind.length, 'call')} of ${name}` : operationName(name)}`,
+        reason: `Waits for ${operationName(name) === name ? `${plural(behind.length, 'call')} of ${name}` : operationName(name)}`,
       });
     }
     if (item.record.awaitsCallees === true) causes.push({ kind: 'call', reason: 'Waits for its cancelled calls to stop' });
@@ -167,7 +168,7 @@ class WaitReader {
       return { kind: 'approval', name, reason: `Waits for approval${detail && `: ${detail}`}` };
     }
     if (tries.length === 0 || until <= this.#fleet.now) return null;
-    return { kind: 'retry', until, reason: `Waits to retry after ${pluralize(tries.length + unlisted, 'failed attempt')}` };
+    return { kind: 'retry', until, reason: `Waits to retry after ${plural(tries.length + unlisted, 'failed attempt')}` };
   }
 
   /**
@@ -186,7 +187,7 @@ class WaitReader {
     // `run` is undefined until the item's handler has started for the first time.
     if (earlier.length > 0 && record.run === undefined) {
       const why = order === 'all' ? `, because ${agent} handles all in order` : ' with the same key';
-      return { kind: 'key', behind: earlier, reason: `Waits behind ${pluralize(earlier.length, 'earlier message')}${why}` };
+      return { kind: 'key', behind: earlier, reason: `Waits behind ${plural(earlier.length, 'earlier message')}${why}` };
     }
     if (record.permit === 'asked') return this.#perKeyLimitCause(item, others);
     const blocked = this.#budgetCause(item) ?? this.#breakerCause(item) ?? this.#backpressureCause(agent);
@@ -195,7 +196,7 @@ class WaitReader {
     const ahead = others.filter(
       (one) => !one.record.running && one.record.wait === undefined && compareQueueOrder(one, item) < 0,
     ).length;
-    const aheadNote = ahead === 0 ? '' : `, with ${pluralize(ahead, 'queued message')} ahead`;
+    const aheadNote = ahead === 0 ? '' : `, with ${plural(ahead, 'queued message')} ahead`;
     if (running.length >= (concurrency ?? Infinity)) {
       return {
         kind: 'concurrency',
@@ -268,7 +269,7 @@ class WaitReader {
 
   /** Describes the wait for a budget, and when its next window begins. */
   #describeBudgetWait(what: string, { usd, tokens, perMs }: flow.Budget): Pick<Wait, 'reason' | 'until'> {
-    const limit = [usd != null && `$${usd}`, tokens != null && pluralize(tokens, 'token')].filter(Boolean).join(' and ');
+    const limit = [usd != null && `$${usd}`, tokens != null && plural(tokens, 'token')].filter(Boolean).join(' and ');
     const reason = `Waits for room in ${what}, ${limit}`;
     if (perMs === undefined) return { reason: `${reason}, which does not renew`, until: null };
     return { reason: `${reason} per ${formatDuration(perMs)}`, until: (Math.floor(this.#fleet.now / perMs) + 1) * perMs };
@@ -333,10 +334,6 @@ function compareQueueOrder({ record: a }: OpenItem, { record: b }: OpenItem): nu
 
 function itemMessageId({ key }: OpenItem): string {
   return key.slice(-32);
-}
-
-function pluralize(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }
 
 function formatRate({ max, perMs }: flow.RateLimit): string {

@@ -1,4 +1,5 @@
 /** Merges the statuses of a clustered fleet's partitions into the status of the whole fleet. */
+import { sum } from '../../../core/kernel/collections.ts';
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import { type AgentStatus, type BudgetStatus, type FlowStatus, sumTallies } from '../engine/core/index.ts';
 
@@ -73,8 +74,4 @@ function latencies(parts: readonly Pick<AgentStatus, 'p50' | 'p95'>[]): Pick<Age
     return values.length === 0 ? null : Math.max(...values);
   };
   return { p50: highest('p50'), p95: highest('p95') };
-}
-
-function sum<T>(parts: readonly T[], select: (part: T) => number): number {
-  return parts.reduce((total, part) => total + select(part), 0);
 }

@@ -2,6 +2,7 @@
  * Extracts from a journaled commit the changes to messages and dead letters, for the message search index. It understands the
  * journals of every release, and does no I/O.
  */
+import { parseJson } from '../../../core/kernel/parse-json.ts';
 import { orderingKeyOfLane } from '../engine/core/partitions/layout.ts';
 import { DEAD_TABLE, type DeadLetter, HOST_ACTOR } from '../../../core/contracts/host.ts';
 import { type Json, errorMessage, splitScopedKey } from '../../../core/kernel/index.ts';
@@ -120,9 +121,5 @@ function chosenKey({ id, idempotencyKey, type, data }: Envelope): string | undef
 }
 
 function unquoted(json: string): string {
-  try {
-    return json.startsWith('"') ? (JSON.parse(json) as string) : json;
-  } catch {
-    return json;
-  }
+  return json.startsWith('"') ? (parseJson(json, json) as string) : json;
 }

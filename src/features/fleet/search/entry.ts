@@ -2,6 +2,7 @@
  * An entry of the message search index, which describes one message at one agent, and the terms under which it is found. Terms
  * are stored only as hashes, under a secret key. Does no I/O.
  */
+import { parseJsonObject } from '../../../core/kernel/parse-json.ts';
 import { type DeadLetter, letterMessageId } from '../../../core/contracts/host.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
 import { hashKey } from '../../../core/structures/index.ts';
@@ -99,11 +100,7 @@ export function normalizeTerm(text: string): string {
 
 /** Parses the envelope in a dead letter. It is empty for a timer, and for a message that was malformed or too large to keep. */
 export function letterEnvelope({ bytes }: DeadLetter): Partial<Envelope> {
-  try {
-    return Object(JSON.parse(bytes ?? '{}')) as Partial<Envelope>;
-  } catch {
-    return {};
-  }
+  return parseJsonObject(bytes ?? '') ?? {};
 }
 
 /**

@@ -1,4 +1,5 @@
 /** Turns the stored data of a user's export into plain sections that the user can read. */
+import { parseJson } from '../../../core/kernel/parse-json.ts';
 import { DEAD_TABLE } from '../../../core/contracts/host.ts';
 import { canonicalJson, getField, isPlainObject, type Json } from '../../../core/kernel/index.ts';
 import { recordValue, type TableValue } from '../../../core/ports/tables.ts';
@@ -119,11 +120,7 @@ function distinctSignals(signals: readonly ExportedSignal[]): ExportedSignal[] {
 
 /** Step results and batches are stored as JSON text. Any other value is returned as it is. */
 function parseText(text: Json): Json {
-  try {
-    return typeof text === 'string' ? (JSON.parse(text) as Json) : text;
-  } catch {
-    return text;
-  }
+  return typeof text === 'string' ? (parseJson(text, text) as Json) : text;
 }
 
 function iso(time: number): string {

@@ -1,4 +1,5 @@
 /** The model's view of a chat, which is the agent's state, and its conversion to and from the messages of a page. */
+import { parseJson } from '../../../core/kernel/parse-json.ts';
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import type { Thread, ThreadEntry } from '../../fleet/engine/storage/thread-queries.ts';
 import { type ChatFile, omittedFile } from './attachments.ts';
@@ -125,9 +126,5 @@ function toolOutcome(output: unknown, id: unknown): Fields {
 }
 
 function parseOrKeep(value: unknown): unknown {
-  try {
-    return typeof value === 'string' ? JSON.parse(value) : value;
-  } catch {
-    return value;
-  }
+  return typeof value === 'string' ? parseJson(value, value) : value;
 }

@@ -9,6 +9,7 @@ import type {
   ShellTool,
   Tool,
 } from '@openai/agents';
+import { parseJson } from '../../../core/kernel/parse-json.ts';
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import { asFinal } from '../../fleet/engine/failures.ts';
 import { hasMarker } from '../../fleet/engine/execution/run-hooks.ts';
@@ -216,7 +217,8 @@ export class DurableTools {
     if (pending !== undefined) await pending;
     // The SDK does not ask about a tool that the given `RunContext` approves for good. The policy still applies.
     const open = this.#open.get(id);
-    const verdict = open?.verdict ?? (await this.#authorize({ id, name: qualifiedName(tool), input: parseJson(input) }, false));
+    const verdict =
+      open?.verdict ?? (await this.#authorize({ id, name: qualifiedName(tool), input: parseJson(input, INVALID) }, false));
     const isStored = this.#open.get(id)?.isStored === true;
     this.#open.delete(id);
     if (!verdict.allowed) return verdict.reason;
@@ -288,13 +290,5 @@ function qualifiedName(tool: FunctionTool): string {
 }
 
 function parseToolCall({ rawItem, name = '', arguments: text }: RunToolApprovalItem): ToolCall {
-  return { id: 'callId' in rawItem ? rawItem.callId : (rawItem.id ?? ''), name, input: parseJson(text ?? '{}') };
-}
-
-function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return INVALID;
-  }
+  return { id: 'callId' in rawItem ? rawItem.callId : (rawItem.id ?? ''), name, input: parseJson(text ?? '{}', INVALID) };
 }

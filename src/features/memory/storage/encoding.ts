@@ -10,6 +10,7 @@
  * Records of version 1 use neither encoding. The host's intent to run a search is stored without its query.
  */
 import { crc32 } from 'node:zlib';
+import { parseJson } from '../../../core/kernel/parse-json.ts';
 import { host, memory } from '../../../core/contracts/index.ts';
 import { KEYS_TABLE } from '../../../core/host/dedupe.ts';
 import type { Json } from '../../../core/kernel/index.ts';
@@ -107,7 +108,7 @@ export function decodeValue(record: StoredWrite): Json | null {
       `record ${room}/${table}/${key} has version ${version}, but this program reads up to version ${RECORD_VERSION}: open it with the newer version that wrote it`,
     );
   }
-  if (!hasChecksum(record)) return parseJsonOrNull(value);
+  if (!hasChecksum(record)) return parseJson(value, null) as Json;
   const [start, sum] = CHECKSUM_PREFIX.exec(value) ?? [];
   const rest = value.slice(start?.length);
   if (start === undefined || crc32(key + rest) !== Number(sum)) return null;
@@ -133,12 +134,4 @@ function hasChecksum({ room, table, version }: RecordWrite): boolean {
 
 function isIdempotencyRecord({ room, table }: RecordWrite): boolean {
   return room === host.HOST_ACTOR && table === KEYS_TABLE;
-}
-
-function parseJsonOrNull(text: string): Json | null {
-  try {
-    return JSON.parse(text) as Json;
-  } catch {
-    return null;
-  }
 }

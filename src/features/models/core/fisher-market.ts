@@ -5,6 +5,7 @@
  * bounds the remaining distance from the equilibrium.
  * Source: Zhang, Proportional response dynamics in the Fisher market, 2011.
  */
+import { sum } from '../../../core/kernel/collections.ts';
 import { naturalLog } from '../../../core/kernel/math.ts';
 
 export interface Buyer {
@@ -45,8 +46,4 @@ export function clearMarket(buyers: readonly Buyer[], gapMax: number, roundsMax:
 function split(budget: number, weights: readonly number[]): number[] {
   const total = sum(weights);
   return weights.map((weight) => (budget * weight) / total);
-}
-
-function sum(values: readonly number[]): number {
-  return values.reduce((total, value) => total + value, 0);
 }

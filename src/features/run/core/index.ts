@@ -127,7 +127,6 @@ export {
   NOT_MEASURED,
   SWITCHED_OFF,
   uncheckedLines,
-  counted,
   reviewerLines,
   describeObjections,
   objectionSections,

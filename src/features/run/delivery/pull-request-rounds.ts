@@ -1,9 +1,10 @@
 /** Describes one task for its reviewer: the explanation, the requirements with their evidence, and what to look at. */
+import { plural } from '../../../core/kernel/plural.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import { describeLeftOut } from '../../../core/protocol/runs/left-out.ts';
 import { completionText, labelText } from '../../../core/protocol/runs/completion.ts';
 import { isPlainMerge } from '../verdict/core/earlier-work.ts';
-import { counted, listedRequirements, reviewerLines } from '../verdict/core/evidence-text.ts';
+import { listedRequirements, reviewerLines } from '../verdict/core/evidence-text.ts';
 import { inlineProse, proseMarkdown } from '../verdict/core/markdown-prose.ts';
 import { fenced } from '../verdict/core/markdown-text.ts';
 import { fileListText, taskContent, taskLeftOut } from '../verdict/core/task-content.ts';
@@ -81,7 +82,7 @@ function toRound(task: work.TaskRecord): Round {
   const { spec, verdicts, verifiedBy = [], newTests, evidence } = task;
   const said = landedAttempt(task)?.said ?? '';
   const content = spec.continues === undefined ? taskContent(task) : null;
-  const size = content && `${counted(content.filesTotal, 'file')}, +${content.added} -${content.removed}`;
+  const size = content && `${plural(content.filesTotal, 'file')}, +${content.added} -${content.removed}`;
   const differences = evidence?.candidates?.differences ?? [];
   return {
     explanation: said.length < CUT_MESSAGE_CHARS ? said : `… ${said.replace(/^.{0,300}\n/, '')}`,
@@ -106,15 +107,15 @@ function evidenceBlocks({ completion, evidence }: Round): string[] {
 
 function reproductionSentence({ status, total, failed, failing, paths, detail }: work.ReproductionResult): string {
   if (status === 'missing') return `No independent test confirms the change${detail === '' ? '' : `: ${detail}`}.`;
-  if (status === 'fails') return `The change fails ${counted(failed, 'independently written test')}: ${failing.join(', ')}.`;
+  if (status === 'fails') return `The change fails ${plural(failed, 'independently written test')}: ${failing.join(', ')}.`;
   const result = total === 1 ? 'fails without the change and passes' : 'fail without the change and pass';
-  return `${counted(total, 'independently written test')} in ${paths.join(', ')} ${result} with it.`;
+  return `${plural(total, 'independently written test')} in ${paths.join(', ')} ${result} with it.`;
 }
 
 function requirementItem({ text, status, tests, why = '' }: work.RequirementResult): string {
   if (status === 'left') return `- ? ${inlineProse(text)} (**please check:** ${inlineProse(why)})`;
   const isShown = status === 'shown';
-  return `- ${isShown ? '✓' : '✗'} ${inlineProse(text)} (${counted(tests, isShown ? 'test' : 'failing test')})`;
+  return `- ${isShown ? '✓' : '✗'} ${inlineProse(text)} (${plural(tests, isShown ? 'test' : 'failing test')})`;
 }
 
 function landedAttempt({ attempts }: work.TaskRecord): work.AttemptRecord | undefined {

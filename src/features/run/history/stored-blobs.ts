@@ -4,6 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
+import { parseJson } from '../../../core/kernel/parse-json.ts';
 import { blobPath } from '../../../runtime/embedded/blobs.ts';
 
 /**
@@ -44,7 +45,7 @@ export function damagedBlobs(directory: string, referrers: Iterable<Referrer>): 
     } else if (createHash('sha256').update(content).digest('hex') !== sha256) {
       damaged.push(`a stored ${kind} of ${name} was changed: ${path}`);
     } else if (kind === 'verdict' || field === 'list') {
-      visit(name, '', parsed(content));
+      visit(name, '', parseJson(content.toString(), null));
     }
   };
   for (const [name, value] of referrers) visit(name, '', value);
@@ -58,13 +59,5 @@ function read(path: string): Buffer | string {
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     return code === 'ENOENT' ? 'is missing' : `cannot be read (${code})`;
-  }
-}
-
-function parsed(content: Buffer): unknown {
-  try {
-    return JSON.parse(content.toString('utf8'));
-  } catch {
-    return null;
   }
 }

@@ -9,6 +9,7 @@
 import { createHash } from 'node:crypto';
 import { mkdir, open, readdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { parseJsonObject } from '../../../core/kernel/parse-json.ts';
 import { direct } from '../../../runtime/embedded/exec.ts';
 import { syncPath } from '../../../runtime/embedded/atomic-file.ts';
 import { type ArchiveSink, type ArchiveSource, createFile, openContent, openFile } from './storage.ts';
@@ -295,7 +296,7 @@ function readHeader(header: Buffer, at: number): Pick<Part, 'path' | 'bytes'> {
 }
 
 function parseManifest(text: Buffer): { readonly parts: readonly Part[] } & Record<string, unknown> {
-  const read = parseJsonOrNull(text);
+  const read = parseJsonObject(text.toString());
   const isPart = (one: Partial<Part> | null): boolean =>
     typeof one?.path === 'string' &&
     Number.isSafeInteger(one.bytes) &&
@@ -303,14 +304,6 @@ function parseManifest(text: Buffer): { readonly parts: readonly Part[] } & Reco
     /^[0-9a-f]{64}$/.test(String(one.sha256));
   if (!Array.isArray(read?.parts) || !read.parts.every(isPart)) throw new ArchiveError('its manifest cannot be read');
   return read as ReturnType<typeof parseManifest>;
-}
-
-function parseJsonOrNull(text: Buffer): { readonly parts?: unknown } | null {
-  try {
-    return JSON.parse(text.toString()) as { readonly parts?: unknown } | null;
-  } catch {
-    return null;
-  }
 }
 
 /** Flushes everything below a directory to disk. Linux does it in one call; syncing 20,000 files one by one takes a minute. */

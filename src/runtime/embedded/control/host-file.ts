@@ -7,6 +7,7 @@ import { randomBytes } from 'node:crypto';
 import { linkSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { dirname, join } from 'node:path';
+import { parseJson } from '../../../core/kernel/parse-json.ts';
 import { LineFramer } from '../line-framer.ts';
 import { socketHome } from '../places.ts';
 import { isAlive, ownIdentity, type ProcessIdentity } from '../process-identity.ts';
@@ -129,17 +130,15 @@ export function callControl(path: string, request: ControlRequest, timeoutMs: nu
     socket.once('connect', () => socket.write(`${JSON.stringify(request)}\n`));
     socket.on('data', (chunk: Buffer) => {
       const [line] = framer.push(chunk);
-      if (line !== undefined) end(line === null ? `answered with more than ${ANSWER_BYTES_MAX} bytes` : parseAnswer(line));
+      if (line !== undefined) {
+        end(
+          line === null
+            ? `answered with more than ${ANSWER_BYTES_MAX} bytes`
+            : (parseJson(line, 'answered with something that is not JSON') as ControlAnswer | string),
+        );
+      }
     });
     socket.once('error', (error) => end(`cannot be reached on ${path}: ${error.message}`));
     socket.once('close', () => end('ended before it answered'));
   });
-}
-
-function parseAnswer(line: string): ControlAnswer | string {
-  try {
-    return JSON.parse(line) as ControlAnswer;
-  } catch {
-    return 'answered with something that is not JSON';
-  }
 }

@@ -3,6 +3,7 @@
  * makes each reply one call. The rest of the agent sees ordinary calls and results.
  */
 import { randomUUID } from 'node:crypto';
+import { parseJsonObject } from '../../../core/kernel/parse-json.ts';
 import { isPartialView } from './file-views.ts';
 import type { ModelMessage, ModelRequest, ModelResponse } from './messages.ts';
 
@@ -47,7 +48,7 @@ export function toSchemaRequest(request: ModelRequest): { readonly request: Mode
 
 export function fromSchemaResponse(answer: ModelResponse): ModelResponse {
   if (!answer.ok || ['length', 'content-filter'].includes(answer.finish)) return answer;
-  const { tool, ...input } = parseObject(answer.text);
+  const { tool, ...input } = parseJsonObject(answer.text) ?? {};
   if (typeof tool !== 'string') return { ...answer, finish: 'error' };
   if (tool === 'finish') {
     const message = typeof input['message'] === 'string' ? input['message'].trim() : '';
@@ -102,12 +103,4 @@ export function messageText({ content }: ModelMessage): string {
     return 'text' in part ? part.text : '';
   });
   return texts.join('\n');
-}
-
-function parseObject(text: string): Record<string, unknown> {
-  try {
-    return { ...(JSON.parse(text) as object) };
-  } catch {
-    return {};
-  }
 }

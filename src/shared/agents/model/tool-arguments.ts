@@ -1,6 +1,7 @@
 /** Reads the arguments of a tool call, which small models and their servers' parsers often give the wrong JSON type. */
 import type { Static, TObject } from 'typebox';
 import { Check, Errors } from 'typebox/value';
+import { parseJson } from '../../../core/kernel/parse-json.ts';
 import { ToolError } from './files.ts';
 
 /** Throws an error that names the valid arguments. */
@@ -9,7 +10,7 @@ export function parseArguments<T extends TObject>(schema: T, given: unknown): St
   const types = new Map(
     Object.entries(schema.properties).map(([name, property]) => [name, String(Reflect.get(property, 'type'))]),
   );
-  const object = typeof given === 'string' ? parseJson(given) : given;
+  const object = typeof given === 'string' ? parseJson(given, given) : given;
   const entries = Object.entries(typeof object === 'object' ? (object ?? {}) : {})
     .filter(([name, value]) => required.includes(name) || (value !== null && value !== ''))
     .map(([name, value]) => [name, coerce(value, types.get(name))] as const);
@@ -27,13 +28,5 @@ export function parseArguments<T extends TObject>(schema: T, given: unknown): St
 /** Null never becomes a text, which would empty a file. */
 function coerce(value: unknown, type: string | undefined): unknown {
   if (type === 'string') return typeof value === 'number' || typeof value === 'boolean' ? String(value) : value;
-  return typeof value === 'string' ? parseJson(value.toLowerCase()) : value;
-}
-
-function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return text;
-  }
+  return typeof value === 'string' ? parseJson(value.toLowerCase(), value.toLowerCase()) : value;
 }

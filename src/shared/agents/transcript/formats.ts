@@ -1,4 +1,5 @@
 /** The helpers with which each output format builds the entries of a transcript. Malformed input never makes them throw. */
+import { parseJsonObject } from '../../../core/kernel/parse-json.ts';
 import type { TranscriptEntry } from './events.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -20,12 +21,7 @@ export function toolCall(tool: string, input: unknown): TranscriptEntry {
 }
 
 export function parseObject(line: string): Fields | null {
-  if (!line.startsWith('{')) return null;
-  try {
-    return JSON.parse(line) as Fields;
-  } catch {
-    return null;
-  }
+  return line.startsWith('{') ? parseJsonObject(line) : null;
 }
 
 const MAIN_ARGUMENTS = ['command', 'cmd', 'file_path', 'filePath', 'pattern', 'path', 'url', 'query', 'description'];

@@ -1,4 +1,5 @@
 /** The messages of a model call in one form for display, from the prompts and responses of the AI SDK and the OpenAI Agents SDK. */
+import { parseJson } from '../../../../core/kernel/parse-json.ts';
 import { sha256Hex } from '../../../../core/kernel/index.ts';
 import { shortenNote } from '../../../../core/kernel/shorten-note.ts';
 
@@ -93,9 +94,5 @@ export function answerHash(parts: readonly ModelPart[]): string {
 
 /** Parses a tool's arguments or result if they are JSON text. */
 export function parseToolValue(value: unknown): unknown {
-  try {
-    return typeof value === 'string' && /^\s*[[{]/.test(value) ? JSON.parse(value) : (value ?? null);
-  } catch {
-    return value;
-  }
+  return typeof value === 'string' && /^\s*[[{]/.test(value) ? parseJson(value, value) : (value ?? null);
 }

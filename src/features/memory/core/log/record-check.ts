@@ -5,6 +5,7 @@
  * An entry also depends on settings that are not stored, such as conflict rules and ceilings. Such a field must have a value that
  * some setting could produce.
  */
+import { groupBy } from '../../../../core/kernel/collections.ts';
 import { memory } from '../../../../core/contracts/index.ts';
 import { equalJson, hex } from '../../../../core/kernel/index.ts';
 import type { StoredRecord } from '../../../../core/ports/index.ts';
@@ -190,15 +191,4 @@ function groupKeys(
     if (key != null) keys.addKey(boxed!.number, key);
   }
   return keys;
-}
-
-/** `Map.groupBy`, which is newer than the language level of the cores. */
-export function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): Map<string, T[]> {
-  const groups = new Map<string, T[]>();
-  for (const item of items) {
-    const key = keyOf(item);
-    if (!groups.has(key)) groups.set(key, []);
-    groups.get(key)!.push(item);
-  }
-  return groups;
 }

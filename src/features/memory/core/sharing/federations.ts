@@ -15,6 +15,7 @@
  * When a member leaves or is revoked, the lengths of its logs are recorded as `cuts`. Operations up to those lengths stay valid.
  * Later ones are ignored, whenever they arrive.
  */
+import { parseJson } from '../../../../core/kernel/parse-json.ts';
 import { memory } from '../../../../core/contracts/index.ts';
 import { canonicalJson, equalJson, hex, type Millis } from '../../../../core/kernel/index.ts';
 import type { ActivityOutcome, StoredRecord } from '../../../../core/ports/index.ts';
@@ -623,10 +624,6 @@ function lastWriteTime(log: Log): Millis {
 }
 
 function parseObject(text: string): object | null {
-  try {
-    const value = JSON.parse(text) as unknown;
-    return typeof value === 'object' ? value : null;
-  } catch {
-    return null;
-  }
+  const value = parseJson(text);
+  return typeof value === 'object' ? value : null;
 }

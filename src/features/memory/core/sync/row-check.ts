@@ -1,9 +1,10 @@
 /** Checks the rows of a shared store (see `relay-index.ts`) against the signatures and hash chains of the logs in them. */
+import { groupBy } from '../../../../core/kernel/collections.ts';
 import { sha256Hex } from '../../../../core/kernel/index.ts';
 import type { Crypto } from '../../../../core/protocol/index.ts';
 import { ByteReader } from '../log/byte-codec.ts';
 import { readSegment, type Segment } from '../log/log.ts';
-import { END_OF_TIME, groupBy, scratchScope } from '../log/record-check.ts';
+import { END_OF_TIME, scratchScope } from '../log/record-check.ts';
 import { SEGMENT, segmentRowKey, SNAPSHOT } from './relay-index.ts';
 import type { Scope } from '../scopes/scope.ts';
 import { mergeSnapshot, readSnapshot } from '../log/snapshot.ts';

@@ -3,6 +3,7 @@
  * for each cluster and for the sector. A cluster holds members of one host process, because those tend to fail together, or
  * of several small hosts that name the same pool. `CLUSTER` and `SECTOR` are the thresholds and timings of the breakers.
  */
+import { groupBy } from '../../../../core/kernel/collections.ts';
 import { type BreakerState, CircuitBreaker } from '../../../../core/structures/index.ts';
 import { CLUSTER, recordOutcomes, SECTOR } from '../breakers.ts';
 import { SHAPE } from '../topology.ts';
@@ -142,10 +143,5 @@ export class Clusters {
 }
 
 export function groupByCluster<T extends { readonly cluster: Cluster }>(items: readonly T[]): Map<Cluster, T[]> {
-  const groups = new Map<Cluster, T[]>();
-  for (const item of items) {
-    if (!groups.has(item.cluster)) groups.set(item.cluster, []);
-    groups.get(item.cluster)!.push(item);
-  }
-  return groups;
+  return groupBy(items, ({ cluster }) => cluster);
 }

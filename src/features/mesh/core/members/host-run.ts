@@ -4,7 +4,7 @@
  * outcomes. It calls no member itself: `poll` emits effects that ask for the calls, and `answer` receives their results. Times
  * from the coordinator are converted to the local clock by subtracting `clock.offsetMs`.
  */
-import { truncateAfter } from '../../../../core/kernel/truncate.ts';
+import { truncateWithLength } from '../../../../core/kernel/truncate.ts';
 import type { ClockEstimate } from '../clock-bound.ts';
 import { chunks, driftMs } from './link.ts';
 import type { HostEffect, HostInput, HostOperation } from './machines.ts';
@@ -160,12 +160,12 @@ export class HostRun {
       this.#hasNewVotes = true;
     } else if (input.type === 'refused') {
       if (phase === 'preparing' || phase === 'committing') {
-        this.#withdraw(member, input.missed === true ? 'missed' : 'aborted', shorten(input.reason));
+        this.#withdraw(member, input.missed === true ? 'missed' : 'aborted', truncateWithLength(input.reason, REASON_LENGTH_MAX));
       }
     } else if (phase === 'committing') {
       result.outcome = input.type === 'committed' ? 'committed' : 'failed';
       if (input.type === 'threw') {
-        Object.assign(result, { reason: shorten(input.reason) }, failureKind(input));
+        Object.assign(result, { reason: truncateWithLength(input.reason, REASON_LENGTH_MAX) }, failureKind(input));
       } else if (this.#remote !== undefined) {
         this.#committed += 1;
         this.#hasNewVotes = true;
@@ -177,7 +177,7 @@ export class HostRun {
       this.#finish(member);
     } else if (phase === 'preparing' && input.type === 'threw') {
       Object.assign(result, failureKind(input));
-      this.#withdraw(member, 'failed', shorten(input.reason));
+      this.#withdraw(member, 'failed', truncateWithLength(input.reason, REASON_LENGTH_MAX));
     }
   }
 
@@ -326,8 +326,4 @@ function isUncommitted({ phase }: Participant): boolean {
 /** Rounds to microseconds, which keeps reports short. Adding zero removes a negative zero. */
 function round(ms: number): number {
   return Math.round(ms * 1000) / 1000 + 0;
-}
-
-function shorten(reason: string): string {
-  return truncateAfter(reason, REASON_LENGTH_MAX, `... (${reason.length} characters)`);
 }

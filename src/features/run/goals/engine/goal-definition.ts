@@ -2,6 +2,7 @@
  * Validates a goal (a module that finds work for a run) and its plan, both of which may come from user code, and fills in the
  * defaults.
  */
+import { isRecord } from '../../../../core/kernel/copy.ts';
 import { InvalidOptionError } from '../../../../core/kernel/errors.ts';
 import { inspect } from 'node:util';
 import { work } from '../../../../core/contracts/index.ts';
@@ -35,7 +36,7 @@ export function defineGoal(definition: GoalDefinition): Goal {
  * `runByDefault` is named `unasked`.
  */
 export function goalFrom(value: unknown): Goal {
-  if (!isObject(value)) {
+  if (!isRecord(value)) {
     throw new InvalidOptionError(`a goal must be an object with name, description and plan, not ${formatValue(value)}`);
   }
   const { name, plan } = value;
@@ -59,7 +60,7 @@ export function goalFrom(value: unknown): Goal {
     unasked,
     async plan(scene) {
       const programs: unknown = await plan.call(value, scene);
-      const unknown = Object.keys(isObject(programs) ? programs : {}).find((key) => !LISTS.includes(key));
+      const unknown = Object.keys(isRecord(programs) ? programs : {}).find((key) => !LISTS.includes(key));
       if (unknown !== undefined) {
         throw new InvalidOptionError(`plan() returned the unknown field "${unknown}" (known: ${LISTS.join(', ')})`);
       }
@@ -70,7 +71,7 @@ export function goalFrom(value: unknown): Goal {
 
 /** Returns a validated copy of what `plan()` returned, with defaults. Throws a TypeError that names the invalid field. */
 export function planFrom(value: unknown, goal: Pick<Goal, 'name' | 'says'>, argument: GoalScene['argument']): GoalPlan {
-  if (!isObject(value)) {
+  if (!isRecord(value)) {
     throw new InvalidOptionError(`plan() must return an object such as { probes, agents }, not ${formatValue(value)}`);
   }
 
@@ -122,7 +123,7 @@ function readSpecs<T>(
 ): T[] {
   return readArrayField(plan, list).map((given, index) => {
     const at = `${list}[${index}]`;
-    if (!isObject(given)) throw new InvalidOptionError(`${at} must be an object, not ${formatValue(given)}`);
+    if (!isRecord(given)) throw new InvalidOptionError(`${at} must be an object, not ${formatValue(given)}`);
     const unknown = Object.keys(given).find((key) => !Object.hasOwn(schema.properties, key));
     if (unknown !== undefined) {
       throw new InvalidOptionError(
@@ -141,10 +142,6 @@ function readArrayField(plan: Fields, list: string): unknown[] {
   const value = plan[list] ?? [];
   if (!Array.isArray(value)) throw new InvalidOptionError(`${list} must be an array, not ${formatValue(value)}`);
   return Array.from(value as unknown[]); // turns holes into undefined
-}
-
-export function isObject(value: unknown): value is Fields {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 /** Returns the message of any value that user code threw. */

@@ -7,9 +7,10 @@ import { stat } from 'node:fs/promises';
 import { registerHooks } from 'node:module';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { isRecord } from '../../../../core/kernel/copy.ts';
 import { refuse } from '../../../../platform/problem.ts';
 import type { Outcome } from '../../../../platform/types.ts';
-import { goalFrom, isObject, errorMessage } from './goal-definition.ts';
+import { goalFrom, errorMessage } from './goal-definition.ts';
 import type { Goal, GoalPack } from './goal-types.ts';
 import type { RunRequest } from '../../types.ts';
 
@@ -146,9 +147,9 @@ async function load(url: string, source: string, timeoutMs: number): Promise<Out
 
 function goalsIn(module: Readonly<Record<string, unknown>>): Goal[] {
   // The exports of a CommonJS module arrive as its default export.
-  const exported = module.pack ?? (isObject(module.default) ? module.default.pack : undefined) ?? module.default;
+  const exported = module.pack ?? (isRecord(module.default) ? module.default.pack : undefined) ?? module.default;
   if (exported === undefined) throw new TypeError('it has neither a default export nor an export named "pack"');
-  if (!isObject(exported) || !('goals' in exported)) return [goalFrom(exported)];
+  if (!isRecord(exported) || !('goals' in exported)) return [goalFrom(exported)];
   if (!Array.isArray(exported.goals) || exported.goals.length === 0) throw new TypeError('"goals" must be a non-empty array');
   return Array.from(exported.goals as unknown[], goalFrom);
 }
@@ -173,5 +174,5 @@ function withTimeout<T>(ms: number, what: string, promise: Promise<T>): Promise<
 }
 
 function errorCode(error: unknown): unknown {
-  return isObject(error) ? error.code : undefined;
+  return isRecord(error) ? error.code : undefined;
 }

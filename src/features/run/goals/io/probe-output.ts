@@ -2,6 +2,7 @@
  * Parses the output of goal programs: a probe's JSON lines and a judge's answer. The programs may be third-party, so every field
  * is validated and size-limited. Invalid output is reported with a reason rather than repaired.
  */
+import { parseJsonObject } from '../../../../core/kernel/parse-json.ts';
 import { isRecord } from '../../../../core/kernel/copy.ts';
 import { work } from '../../../../core/contracts/index.ts';
 
@@ -109,15 +110,6 @@ export function readJudgeAnswer(output: string): (work.JudgeAnswer & { readonly 
     .map(({ rule, detail }) => ({ rule: String(rule).slice(0, 60), detail: String(detail).slice(0, DETAIL_MAX) }));
   if (refused.length === 0 && answer.refused.length > 0) return null; // an unreadable rejection must not count as approval
   return { closed: closed.toSorted().slice(0, ITEMS_MAX), more: Math.max(0, closed.length - ITEMS_MAX), refused };
-}
-
-function parseJsonObject(text: string): Record<string, unknown> | null {
-  try {
-    const value: unknown = JSON.parse(text);
-    return isRecord(value) ? value : null;
-  } catch {
-    return null;
-  }
 }
 
 function oneLine(text: string): string {

@@ -4,6 +4,7 @@
  */
 import { access, constants } from 'node:fs/promises';
 import { dirname, isAbsolute, join, relative } from 'node:path';
+import { parseJson } from '../../../../core/kernel/parse-json.ts';
 import { type ChildResult, runChild } from '../programs/child.ts';
 import type { LintCommand, ToolName } from './command.ts';
 
@@ -47,7 +48,7 @@ const ESLINT: Tool = {
   npm: true,
   read: ({ stdout }) =>
     (
-      json(stdout) as
+      parseJson(stdout, null) as
         | {
             filePath: string;
             messages: { ruleId: string | null; line?: number; fix?: unknown; fatal?: boolean; message: string }[];
@@ -99,7 +100,7 @@ const TOOLS: Readonly<Record<ToolName, Tool>> = {
     npm: true,
     read: ({ stdout }) =>
       (
-        json(stdout) as {
+        parseJson(stdout, null) as {
           diagnostics: { code?: string; message: string; filename: string; labels?: { span?: { line?: number } }[] }[];
         } | null
       )?.diagnostics.map((one) => ({
@@ -115,7 +116,7 @@ const TOOLS: Readonly<Record<ToolName, Tool>> = {
     npm: true,
     read: ({ stdout }) =>
       (
-        json(stdout.slice(Math.max(0, stdout.indexOf('{')))) as {
+        parseJson(stdout.slice(Math.max(0, stdout.indexOf('{'))), null) as {
           diagnostics: { category: string; location: { path?: string | { file?: string }; start?: { line?: number } } }[];
         } | null
       )?.diagnostics.flatMap((one) => {
@@ -140,7 +141,7 @@ const TOOLS: Readonly<Record<ToolName, Tool>> = {
     npm: false,
     read: ({ stdout }) =>
       (
-        json(stdout) as
+        parseJson(stdout, null) as
           | { code: string | null; filename: string; location: { row: number }; fix: { applicability?: string } | null }[]
           | null
       )?.map((one) => ({
@@ -294,14 +295,6 @@ export class Linter {
 function chunks(files: readonly string[] | null): (readonly string[] | null)[] {
   if (files === null) return [null];
   return Array.from({ length: Math.ceil(files.length / PATHS_MAX) }, (_, n) => files.slice(n * PATHS_MAX, (n + 1) * PATHS_MAX));
-}
-
-function json(text: string): unknown {
-  try {
-    return JSON.parse(text) as unknown;
-  } catch {
-    return null;
-  }
 }
 
 function firstLine({ stderr, stdout, code }: ChildResult): string {

@@ -9,6 +9,7 @@
  */
 import { readFile, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { sum } from '../../../../core/kernel/collections.ts';
 import { programArgv } from '../programs/program-paths.ts';
 import { literalClaim, formatCount, inDirectory, openProbe, type Probe, formatDuration, buildTask } from '../programs/probe.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
@@ -313,12 +314,6 @@ function summarizeRules(files: readonly Repair[]): string {
   return rules.length <= 3
     ? rules.join(', ')
     : `${rules.slice(0, 3).join(', ')} and ${formatCount(rules.length - 3, 'more rule')}`;
-}
-
-function sum(numbers: Iterable<number>): number {
-  let total = 0;
-  for (const number of numbers) total += number;
-  return total;
 }
 
 await main(probe);

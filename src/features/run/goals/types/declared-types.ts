@@ -4,6 +4,7 @@
  * type of their exported class. Overloads are merged, so a parameter may have any type that one of them allows.
  */
 import type classic from 'typescript-classic';
+import { parseJson } from '../../../../core/kernel/parse-json.ts';
 import type { Compiler } from './compiler.ts';
 import { ownerName, type FunctionNode } from './functions.ts';
 import { relativeImport } from './imports.ts';
@@ -89,7 +90,7 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
     }
   };
 
-  const manifest = parseManifest(compiler.text(directory === '' ? 'package.json' : `${directory}/package.json`));
+  const manifest = parseJson(compiler.text(directory === '' ? 'package.json' : `${directory}/package.json`), {}) as Manifest;
   const byName = new Map<string, classic.SignatureDeclaration[]>();
 
   const indexByName = (declaration: classic.SourceFile): void => {
@@ -234,12 +235,4 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
       };
     },
   };
-}
-
-function parseManifest(text: string): Manifest {
-  try {
-    return JSON.parse(text) as Manifest;
-  } catch {
-    return {};
-  }
 }

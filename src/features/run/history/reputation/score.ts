@@ -7,6 +7,7 @@
  * - trust: computed with EigenTrust from the ratings that agents implicitly give each other. It has a small weight, because
  * agents can collude and checks cannot.
  */
+import { sum } from '../../../../core/kernel/collections.ts';
 import { work } from '../../../../core/contracts/index.ts';
 import { eigenTrust } from '../../../../core/trust/eigen-trust.ts';
 import type { AttemptHistory } from './history.ts';
@@ -54,8 +55,8 @@ export function reputations(
   const sums = sumAttempts(attempts, reverts, now);
   const trust = computeTrust(sums);
   const all = [...sums.values()];
-  const landed = total(all, ({ priced }) => priced.landed);
-  const meanCostPerLanded = landed === 0 ? 0 : total(all, ({ priced }) => priced.spent) / landed;
+  const landed = sum(all, ({ priced }) => priced.landed);
+  const meanCostPerLanded = landed === 0 ? 0 : sum(all, ({ priced }) => priced.spent) / landed;
   return new Map(
     [...sums].map(([agent, agentSums]) => [agent, computeReputation(agentSums, trust.get(agent)!, meanCostPerLanded)]),
   );
@@ -205,7 +206,7 @@ function computeReputation(agentSums: Sums, trust: number, meanCostPerLanded: nu
     efficiency: meanCostPerLanded === 0 ? 0.5 : meanCostPerLanded / (meanCostPerLanded + ownCost),
     trust,
   };
-  const score = total(Object.keys(parts) as (keyof typeof parts)[], (part) => parts[part] * WEIGHTS[part]);
+  const score = sum(Object.keys(parts) as (keyof typeof parts)[], (part) => parts[part] * WEIGHTS[part]);
   return {
     score,
     parts,
@@ -238,10 +239,6 @@ function emptySums(): Sums {
     ratings: new Map(),
     counts: { attempts: 0, landed: 0, reverted: 0, repaired: 0, builtOn: 0, takenOver: 0 },
   };
-}
-
-function total<T>(items: readonly T[], getValue: (item: T) => number): number {
-  return items.reduce((sum, item) => sum + getValue(item), 0);
 }
 
 function thousandths(value: number): number {

@@ -2,12 +2,13 @@
  * Finds the checkboxes that only repeat a heading with tasks of its own, such as the list of phases at the top of a roadmap. As a
  * task, such a checkbox would run beside its own parts.
  */
+import { groupBy } from '../../../../core/kernel/collections.ts';
 import type { Diagnostics } from './draft.ts';
 import { hasAttributes } from './entry.ts';
 import { parseMarkers } from './markers.ts';
 import type { Placed } from './numbering.ts';
 import type { Block, Outline } from './outline.ts';
-import { groupBy, phaseIn } from './phases.ts';
+import { phaseIn } from './phases.ts';
 
 const TITLE_CHARS_MAX = 300;
 /** Matches what stands between a name and its description. */

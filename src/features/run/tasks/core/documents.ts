@@ -6,16 +6,8 @@
  * Beads (task trackers). In `Diagnostics`, a problem rejects the list and a note only informs the user.
  */
 import { type Document, isMap, isScalar, isSeq, LineCounter, parseDocument, type ParsedNode, visit, type YAMLMap } from 'yaml';
-import {
-  ATTRIBUTES,
-  clip,
-  type Diagnostics,
-  type Draft,
-  isRecord,
-  type ReadOptions,
-  RECORDS_MAX,
-  type TaskProblem,
-} from './draft.ts';
+import { isRecord } from '../../../../core/kernel/copy.ts';
+import { ATTRIBUTES, clip, type Diagnostics, type Draft, type ReadOptions, RECORDS_MAX, type TaskProblem } from './draft.ts';
 import { entryLines, jsonError, jsonSizeProblem, lineAt } from './json-text.ts';
 import { readPhases } from './phase-records.ts';
 import { orderInSequence } from './phases.ts';

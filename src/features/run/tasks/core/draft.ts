@@ -266,7 +266,3 @@ export function clip(text: string): string {
   const line = withoutControls(text.slice(0, 1_000)).replace(/\s+/g, ' ');
   return truncate(line, 120, '...');
 }
-
-export function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}

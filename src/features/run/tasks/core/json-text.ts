@@ -2,8 +2,9 @@
  * Scans JSON text for what `JSON.parse` does not report: its size before parsing, the position of a syntax error, and the lines
  * of array entries.
  */
-import { isJson } from '../../../../core/kernel/is-json.ts';
-import { isRecord, NESTING_MAX, type TaskProblem } from './draft.ts';
+import { isRecord } from '../../../../core/kernel/copy.ts';
+import { parseJson } from '../../../../core/kernel/parse-json.ts';
+import { NESTING_MAX, type TaskProblem } from './draft.ts';
 
 /** The most objects and arrays. Parsing more would take seconds. */
 const CONTAINERS_MAX = 1_000_000;
@@ -61,7 +62,7 @@ export function jsonError(text: string): TaskProblem {
       expected = 'value';
     } else if (char === '"' && (expected === 'key' || expected === 'value')) {
       i = stringEnd(text, i);
-      if (!isJson(text.slice(start, i + 1))) {
+      if (parseJson(text.slice(start, i + 1)) === undefined) {
         return error(
           start,
           'a string is not closed, or has a line break, a tab or an unknown escape',

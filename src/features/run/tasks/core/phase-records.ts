@@ -1,5 +1,6 @@
 /** Reads a plan in JSON or YAML whose tasks are grouped in phases: `{"phases": [{"name": "Setup", "tasks": [...]}]}`. */
-import { clip, type Diagnostics, type Draft, isRecord, type ReadOptions } from './draft.ts';
+import { isRecord } from '../../../../core/kernel/copy.ts';
+import { clip, type Diagnostics, type Draft, type ReadOptions } from './draft.ts';
 import { orderPhases, type Phase } from './phases.ts';
 import { fieldMeaning } from './record-fields.ts';
 import { RecordReader } from './record-reader.ts';

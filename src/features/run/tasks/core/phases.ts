@@ -3,6 +3,7 @@
  * read from the list. Its `after` lists the tasks that it waits for, and `given: false` marks it as optional, so that nothing
  * waits for it.
  */
+import { groupBy } from '../../../../core/kernel/collections.ts';
 import { type Diagnostics, type Draft, NEEDS_MAX } from './draft.ts';
 import { parseMarkers } from './markers.ts';
 import type { Block } from './outline.ts';
@@ -87,16 +88,6 @@ export function orderPhases(
   );
   for (const draft of runs) if (getPhase(draft) === undefined) diagnostics.note(draft.line, 'in no phase, so it waits for none');
   return true;
-}
-
-export function groupBy<Item, Key>(items: readonly Item[], getKey: (item: Item) => Key): Map<Key, Item[]> {
-  const groups = new Map<Key, Item[]>();
-  for (const item of items) {
-    const key = getKey(item);
-    if (!groups.has(key)) groups.set(key, []);
-    groups.get(key)!.push(item);
-  }
-  return groups;
 }
 
 /** Makes each task wait for the one above it. */

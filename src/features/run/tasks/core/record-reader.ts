@@ -3,6 +3,7 @@
  * It understands the exports of issue trackers such as Jira, Beads and Task Master. Each record becomes a draft: a task whose id
  * and dependencies are not yet resolved. In `Diagnostics`, a problem rejects the list and a note only informs the user.
  */
+import { isRecord } from '../../../../core/kernel/copy.ts';
 import { mentionsAttribute } from './attributes.ts';
 import {
   ATTRIBUTES,
@@ -11,7 +12,6 @@ import {
   type Diagnostics,
   type Draft,
   type Fields,
-  isRecord,
   type Key,
   newDraft,
   type ReadOptions,

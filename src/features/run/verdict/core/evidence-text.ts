@@ -1,4 +1,5 @@
 /** Describes a change's evidence for people. Every surface uses this wording. The label is not part of it. */
+import { plural } from '../../../../core/kernel/plural.ts';
 import type { work } from '../../../../core/contracts/index.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
 import { formatLineRange } from './evidence-label.ts';
@@ -141,7 +142,7 @@ function migrationLines(migrations: NonNullable<work.Measurements['migrations']>
   const names = listed(rest, rest.length, named);
   if (rest.length > 0 && unobserved === undefined) lines.push(`nothing applied ${names}`);
   else if (rest.length > 0) lines.push(`no check is known to apply ${names}${unobserved ? `: ${unobserved}` : ''}`);
-  if (total > paths.length) lines.push(`no check is known to apply ${counted(total - paths.length, 'more migration')}`);
+  if (total > paths.length) lines.push(`no check is known to apply ${plural(total - paths.length, 'more migration')}`);
   return lines;
 }
 
@@ -151,12 +152,12 @@ function pictureLines(pictures: work.Pictures | undefined): string[] {
   const { changed, unchanged, leftOut, files } = pictures;
   const sources = [
     ...(changed === 0 ? [] : [`${files === 0 ? '' : `${changed} `}taken by the change's own tests`]),
-    ...(files === 0 ? [] : [counted(files, 'image file')]),
+    ...(files === 0 ? [] : [plural(files, 'image file')]),
   ];
-  const total = `${counted(changed + files, 'picture')} changed${files === 0 ? ',' : ':'} ${joined(sources)}`;
+  const total = `${plural(changed + files, 'picture')} changed${files === 0 ? ',' : ':'} ${joined(sources)}`;
   const clauses = [
     ...(sources.length > 0 ? [total] : unchanged > 0 ? [`no picture changed, of ${unchanged} that the tests take`] : []),
-    ...(leftOut === 0 ? [] : [`${counted(leftOut, 'picture')} not kept`]),
+    ...(leftOut === 0 ? [] : [`${plural(leftOut, 'picture')} not kept`]),
   ];
   return clauses.length === 0 ? [] : [clauses.join('; ')];
 }
@@ -177,10 +178,10 @@ function reproductionLines(reproduction: work.ReproductionResult | undefined, na
   if (status === 'missing') return [reason === '' ? 'no reproduction' : `no reproduction: ${reason}`];
   if (status === 'fails') {
     const names = failing.length === 0 ? '' : `: ${listed(failing, failed, named)}`;
-    return [`reproduction: ${counted(failed, 'test')} ${failed === 1 ? 'fails' : 'fail'} with the change${names}`];
+    return [`reproduction: ${plural(failed, 'test')} ${failed === 1 ? 'fails' : 'fail'} with the change${names}`];
   }
   return [
-    `reproduction: ${counted(total, 'test')} failed before and ${total === 1 ? 'passes' : 'pass'} now`,
+    `reproduction: ${plural(total, 'test')} failed before and ${total === 1 ? 'passes' : 'pass'} now`,
     ...(reason === '' ? [] : [`the reproduction is not part of the change: ${reason}`]),
     ...(notRunByChecks.length === 0
       ? []
@@ -198,7 +199,7 @@ export function listedRequirements(requirements: readonly work.RequirementResult
 function requirementLines(requirements: readonly work.RequirementResult[]): string[] {
   return listedRequirements(requirements).map(({ text, status, tests, why = '' }) => {
     if (status === 'left') return `left to the reviewer: ${text} (${why})`;
-    return `${status === 'shown' ? 'shown by' : 'failing in'} ${counted(tests, 'test')}: ${text}`;
+    return `${status === 'shown' ? 'shown by' : 'failing in'} ${plural(tests, 'test')}: ${text}`;
   });
 }
 
@@ -221,7 +222,7 @@ function correctionLines(correction: work.Correction | undefined, named: number)
   if (correction === undefined) return [];
   const lines = correction.diff.split('\n');
   const shown = lines.slice(0, 2 * named + 1).map((line) => truncate(line, NAME_CHARS_MAX, '...'));
-  const more = lines.length > shown.length ? [`and ${counted(lines.length - shown.length, 'more line')}`] : [];
+  const more = lines.length > shown.length ? [`and ${plural(lines.length - shown.length, 'more line')}`] : [];
   const [first = 'nothing but whitespace', ...rest] = shown.filter((line) => line !== '');
   return [`its author corrected the reproduction after seeing it fail: ${first}`, ...rest, ...more];
 }
@@ -251,7 +252,7 @@ function strengthLines(strength: work.TestStrength, detail: EvidenceDetail): str
     return `${notMeasuredClause(strength, entries)}: ${truncate(reason, REASON_CHARS_MAX, '...')}`;
   });
   const unbuildable = trialKinds(strength).flatMap(([noun, trials]) =>
-    trials.unbuildable === 0 ? [] : [counted(trials.unbuildable, noun)],
+    trials.unbuildable === 0 ? [] : [plural(trials.unbuildable, noun)],
   );
   return [
     ...(counts.length === 0 ? [] : [counts.join('; ')]),
@@ -266,10 +267,10 @@ function strengthLines(strength: work.TestStrength, detail: EvidenceDetail): str
 function countClauses(strength: work.TestStrength): string[] {
   const { lines } = strength;
   const tried = trialKinds(strength).filter(([, { caught, survived }]) => caught + survived > 0);
-  const shares = tried.map(([noun, { caught, survived }]) => `${caught} of ${counted(caught + survived, noun)}`);
+  const shares = tried.map(([noun, { caught, survived }]) => `${caught} of ${plural(caught + survived, noun)}`);
   const isSingle = tried.length === 1 && tried[0]![1].caught + tried[0]![1].survived === 1;
   return [
-    ...(lines === undefined || lines.total === 0 ? [] : [`${lines.ran} of ${counted(lines.total, 'changed line')} ran`]),
+    ...(lines === undefined || lines.total === 0 ? [] : [`${lines.ran} of ${plural(lines.total, 'changed line')} ran`]),
     ...(shares.length === 0 ? [] : [`${joined(shares)} ${isSingle ? 'was' : 'were'} caught`]),
   ];
 }
@@ -311,7 +312,7 @@ function notMeasuredClause(strength: work.TestStrength, entries: work.TestStreng
     const { total = 0, caught = 0, survived = 0, unbuildable = 0 } = strength[what] ?? {};
     if (caught + survived === 0) return what;
     const left = total - caught - survived - unbuildable;
-    return left > 0 ? counted(left, `more ${what.slice(0, -1)}`) : `other ${what}`;
+    return left > 0 ? plural(left, `more ${what.slice(0, -1)}`) : `other ${what}`;
   });
   return `${joined(subjects)} not measured`;
 }
@@ -325,7 +326,7 @@ export function differenceLines(candidates: work.CandidateComparison | undefined
     const passing = `passed by ${passes.length === 1 ? 'attempt' : 'attempts'} ${attemptNumbers(passes)}`;
     return `attempts ${attemptNumbers([...passes, ...fails])} differ on: ${truncate(test, NAME_CHARS_MAX, '...')} (${passing})`;
   });
-  return omitted === 0 ? lines : [...lines, `the attempts differ on ${counted(omitted, 'more test')}`];
+  return omitted === 0 ? lines : [...lines, `the attempts differ on ${plural(omitted, 'more test')}`];
 }
 
 function trialKinds({ hunks, mutants }: work.TestStrength): (readonly [string, work.Trials<unknown>])[] {
@@ -350,8 +351,4 @@ function attemptNumbers(numbers: readonly number[]): string {
 
 function joined(items: readonly string[]): string {
   return items.length < 2 ? items.join('') : `${items.slice(0, -1).join(', ')} and ${items.at(-1)}`;
-}
-
-export function counted(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }

@@ -14,6 +14,7 @@
  *
  * Memory use grows with the number of records, not with the length of the history.
  */
+import { parseJsonObject } from '../../../../core/kernel/parse-json.ts';
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { BlobRef, StoredWrite } from '../../../../core/ports/index.ts';
 import { decodeLedgerHeader } from '../../../../core/protocol/ledger.ts';
@@ -251,11 +252,7 @@ function decodedParts(row: JournalRow, cipher: StoreCipher | null | undefined): 
 }
 
 function parseBody(body: Uint8Array | null): Readonly<Record<string, unknown>> {
-  try {
-    return Object(body && JSON.parse(asBuffer(body).toString())) as Readonly<Record<string, unknown>>;
-  } catch {
-    return {};
-  }
+  return (body && parseJsonObject(asBuffer(body).toString())) ?? {};
 }
 
 function recordName({ room, table, key }: Pick<StoredWrite, 'room' | 'table' | 'key'>): string {

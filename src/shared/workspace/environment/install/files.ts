@@ -6,6 +6,7 @@ import { type Dirent, readdirSync, statSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
+import { parseJsonObject } from '../../../../core/kernel/parse-json.ts';
 import { realPath, within } from '../../../../runtime/embedded/paths.ts';
 import type { InstallContext } from './request.ts';
 
@@ -43,12 +44,7 @@ export async function readCheckoutText(top: string, path: string): Promise<strin
 
 /** Returns null unless the text is a JSON object. */
 export function parseObject(text: string | null): Table | null {
-  try {
-    const value: unknown = JSON.parse(text ?? '');
-    return table(value) === value ? table(value) : null;
-  } catch {
-    return null;
-  }
+  return parseJsonObject(text ?? '');
 }
 
 /** Lists the checkout's files that match `name`, excluding test fixtures and vendored code. */

@@ -1,5 +1,6 @@
 /** Locates the projects among a repository's files, and builds the paths and names used for their checks. */
 import { posix } from 'node:path';
+import { parseJson } from '../../../../../core/kernel/parse-json.ts';
 import { table, type Table } from '../../../../../shared/workspace/environment/install/files.ts';
 
 /** Packages beyond this number are not checked individually. */
@@ -52,11 +53,7 @@ export function joinInside(base: string, to: string): string | null {
 
 /** Parses a JSON file that may have comment lines. An invalid one counts as empty, since the tools that read it will report it. */
 export function readJson(text: string | null): Table {
-  try {
-    return table(JSON.parse((text ?? '').replaceAll(/^[ \t]*\/\/.*/gm, '').trim()));
-  } catch {
-    return {};
-  }
+  return table(parseJson((text ?? '').replaceAll(/^[ \t]*\/\/.*/gm, '').trim()));
 }
 
 /** Parses a TOML file, or returns an empty table. */

@@ -5,9 +5,9 @@
 import { createHash } from 'node:crypto';
 import { readFile, realpath, stat } from 'node:fs/promises';
 import { join, relative } from 'node:path';
+import { parseJson } from '../../../../../core/kernel/parse-json.ts';
 import { decodeText, markedEncoding } from '../../../../../core/kernel/decode-text.ts';
 import type { work } from '../../../../../core/contracts/index.ts';
-import { isJson } from '../../../../../core/kernel/is-json.ts';
 import type { ExecResult } from '../../../../../runtime/embedded/exec.ts';
 import { readSarif, SARIF_LEVELS, type SarifResult } from '../parse/sarif.ts';
 import { plain, relative as withoutDirectories } from '../parse/text.ts';
@@ -181,5 +181,5 @@ function printedReport(stdout: Uint8Array): string {
   const reports = objects.filter((object) => /"runs"\s*:/.test(object));
   // For any other layout, or several reports, pass the text on for the parser to accept or reject.
   const start = text.search(/^[ \t]*\{/m);
-  return reports.length === 1 && isJson(reports[0]!) ? reports[0]! : start < 0 ? '' : text.slice(start);
+  return reports.length === 1 && parseJson(reports[0]!) !== undefined ? reports[0]! : start < 0 ? '' : text.slice(start);
 }

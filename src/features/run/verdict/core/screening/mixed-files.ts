@@ -3,6 +3,7 @@
  * inline tests. To run old tests against new code, or the reverse, it combines the code of one version with the tests of another.
  * It works on text alone and never throws.
  */
+import { parseJsonObject } from '../../../../../core/kernel/parse-json.ts';
 import { baseName } from './file-roles.ts';
 import { withRustTests } from './rust-tests.ts';
 
@@ -35,22 +36,13 @@ const JSON_SETTINGS: readonly string[] =
   'scripts wireit jest ava mocha tap c8 nyc tsd tstyche eslintConfig eslintIgnore prettier standard xo stylelint knip'.split(' ');
 
 function withJsonSettings(code: string, other: string): string {
-  const ours = parseJsonObject(code);
-  const theirs = parseJsonObject(other);
+  const ours = parseJsonObject(code.replace(/^\uFEFF/, ''));
+  const theirs = parseJsonObject(other.replace(/^\uFEFF/, ''));
   if (ours === null || theirs === null) return code;
   if (JSON_SETTINGS.every((key) => JSON.stringify(ours[key]) === JSON.stringify(theirs[key]))) return code;
   for (const key of JSON_SETTINGS) ours[key] = theirs[key];
   if (JSON.stringify(ours) === JSON.stringify(theirs)) return other;
   return `${JSON.stringify(ours, null, /^[ \t]+/m.exec(code)?.[0] ?? '')}\n`;
-}
-
-function parseJsonObject(text: string): Record<string, unknown> | null {
-  try {
-    const value: unknown = JSON.parse(text.replace(/^\uFEFF/, ''));
-    return typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Record<string, unknown>) : null;
-  } catch {
-    return null;
-  }
 }
 
 const SETTINGS_SECTION =

@@ -1,9 +1,0 @@
-/** Whether `JSON.parse` accepts the text. */
-export function isJson(text: string): boolean {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
-}
