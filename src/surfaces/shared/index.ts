@@ -29,7 +29,7 @@ export {
   skeinFile,
   streamStyle,
 } from './surface.ts';
-export { type Call, Calls, cliArguments, parseJsonOrNull, encodeTasks, runFlagArguments } from './calls.ts';
+export { type Call, Calls, cliArguments, encodeTasks, runFlagArguments } from './calls.ts';
 export {
   DAILY_BUDGET,
   ACCESS,
@@ -51,6 +51,8 @@ export {
   parseFlags,
   COMMON,
   NO_SUBCOMMAND,
+  forSubcommands,
+  checkSubcommandFlags,
   CLUSTER,
   MESSAGE_ONLY_FLAGS,
   ON_CLUSTER,
@@ -58,26 +60,21 @@ export {
 } from './flags.ts';
 export {
   type FlagType,
-  ANY_NOTATION,
-  DIGITS,
   DECIMAL,
   number,
   integer,
   oneOf,
   custom,
-  numberMatching,
   COUNT,
   POSITIVE_NUMBER,
   PORT,
   type Address,
   LOOPBACK,
   ADDRESS,
-  LENIENT_ADDRESS,
   HTTP_URL,
   DELAY,
   timeout,
   DATE,
-  LENIENT_DATE,
   type TargetTime,
   TARGET_TIME,
   SHARE,
@@ -88,7 +85,6 @@ export {
   LABEL,
 } from './flag-types.ts';
 export {
-  plural,
   bytes,
   clean,
   type Cell,
@@ -176,3 +172,4 @@ export { FILE_ROLES, fileRole, isFolded } from './folded-files.ts';
 export { taskConversation } from './task-conversation.ts';
 export { deliveredTasks, wholeTaskDocument, wholeTaskDocuments } from './whole-tasks.ts';
 export { collapsedLines, groupTasks, type TaskGroups } from './collapsed-tasks.ts';
+export { readText } from './text-file.ts';

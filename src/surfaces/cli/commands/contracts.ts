@@ -7,6 +7,8 @@
  */
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
+import { plural } from '../../../core/kernel/plural.ts';
+import { decodeText } from '../../../core/kernel/decode-text.ts';
 import type { Outcome, Problem } from '../../../platform/index.ts';
 import { catalogue, system } from '../../../core/contracts/index.ts';
 import {
@@ -23,7 +25,7 @@ import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
 import type { ExitCode, Reply, Surface } from '../../shared/surface.ts';
-import { type Cell, clean, plural, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
+import { type Cell, clean, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
 
 const ACTIONS = ['list', 'show', 'check', 'asyncapi'];
 const FILE_BYTES_MAX = 1_048_576; // the maximum message size, far above any real contract
@@ -143,7 +145,7 @@ async function loadComparedSchema(registry: ContractRegistry, word: string, surf
   try {
     const bytes = await readFile(resolve(surface.cwd, word));
     if (bytes.length > FILE_BYTES_MAX) return missing(`${word} is larger than 1 MiB`);
-    read = JSON.parse(bytes.toString('utf8'));
+    read = JSON.parse(decodeText(bytes, word));
   } catch (error) {
     return missing(`cannot read ${word}: ${(error as Error).message}`);
   }

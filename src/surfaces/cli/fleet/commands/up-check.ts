@@ -1,4 +1,5 @@
 /** `skein up --check`: tests the open messages of a fleet against the code in its file, and starts nothing. */
+import { plural } from '../../../../core/kernel/plural.ts';
 import type { FleetDefinition } from '../../../../features/fleet/index.ts';
 import { clusterSource } from '../../../../features/fleet/inspect/cluster-source.ts';
 import { embeddedSource, type FleetSource } from '../../../../features/fleet/inspect/source.ts';
@@ -7,8 +8,8 @@ import { SkeinError } from '../../../../core/kernel/index.ts';
 import { ProblemError } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../../shared/surface.ts';
-import { clean, plural } from '../../../shared/terminal.ts';
-import { operateOnHistory } from '../../deployment.ts';
+import { clean } from '../../../shared/terminal.ts';
+import { operate } from '../../deployment.ts';
 
 const SHOWN_MAX = 50;
 
@@ -31,8 +32,8 @@ export async function checkOpenMessages(
     ]);
     return failing.length + unread.length === 0 ? 0 : 1;
   };
-  const target = { reach: 'fleet', subject: null, fleet: name, withoutRuns: true, create: true } as const;
-  return operateOnHistory(flags, surface, target, async (deployment) => {
+  const target = { reach: 'fleet', subject: null, fleet: name, requiresCluster: false, withoutRuns: true, create: true } as const;
+  return operate(flags, surface, target, async (deployment) => {
     const missing = (what: string): ProblemError => new ProblemError({ kind: 'missing', what, next: 'pass --home or --store' });
     try {
       const source =

@@ -6,6 +6,7 @@
  * child reports back.
  */
 import { readdirSync } from 'node:fs';
+import { sum } from '../../../../core/kernel/collections.ts';
 import type {
   FleetDefinition,
   FleetEvent,
@@ -48,10 +49,8 @@ async function start({ file, input, home }: SoakTarget): Promise<Outcome<string>
   });
   if (!samples.ok) return samples;
   try {
-    // Disable topics, so that the test cannot reach a real message broker. The project may use an earlier Skein release, which
-    // would reject this option. Such a release is recognized by the missing `sources` field.
-    const isolated = Object.hasOwn(definition, 'sources') ? { topics: false } : {};
-    serve(await definition.open({ home, onEvent, ...isolated }), definition, samples.value);
+    // Disable topics, so that the test cannot reach a real message broker.
+    serve(await definition.open({ home, onEvent, topics: false }), definition, samples.value);
     return { ok: true, value: definition.name };
   } catch (error) {
     return refuse({ kind: 'refused', what: `the fleet ${definition.name} did not start: ${errorMessage(error)}`, next: '' });
@@ -99,21 +98,20 @@ function crash(detail: string): never {
 
 async function measure(fleet: RunningFleet): Promise<Reading> {
   const [{ agents, outputs }, letters] = await Promise.all([fleet.status(), fleet.deadLetters()]);
-  const sum = (count: (agent: (typeof agents)[number]) => number): number => agents.reduce((total, one) => total + count(one), 0);
   globalThis.gc!();
   const { heapUsed, external, rss } = process.memoryUsage();
   return {
     heapBytes: heapUsed + external,
     rssBytes: rss,
     handles: readdirSync('/dev/fd').length + process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length,
-    queued: sum(({ waiting }) => waiting),
-    running: sum(({ running }) => running),
-    suspended: sum(({ suspended, awaitingApproval }) => suspended + awaitingApproval),
+    queued: sum(agents, ({ waiting }) => waiting),
+    running: sum(agents, ({ running }) => running),
+    suspended: sum(agents, ({ suspended, awaitingApproval }) => suspended + awaitingApproval),
     // Take the larger of two counts, because either can be too low. `letters` is only the first page of dead letters, and
     // `given_up` (an agent's count of messages that failed for good) omits policy denials.
     deadLetters: Math.max(
       letters.length,
-      sum(({ given_up: count }) => count),
+      sum(agents, ({ given_up: count }) => count),
     ),
     firstDeadLetter: letters[0] === undefined ? null : `${letters[0].type}: ${letters[0].detail}`,
     outputs: outputs.last,

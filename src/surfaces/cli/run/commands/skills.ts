@@ -3,6 +3,7 @@
  * proposes one for a failure that keeps recurring, and accepting it writes the file into the repository.
  */
 import { dirname, relative } from 'node:path';
+import { plural } from '../../../../core/kernel/plural.ts';
 import {
   acceptSkill,
   listSkills,
@@ -17,7 +18,7 @@ import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { hint } from '../../../shared/nearest.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
-import { clean, plural, type Style, wrap } from '../../../shared/terminal.ts';
+import { clean, type Style, wrap } from '../../../shared/terminal.ts';
 
 const ACTIONS = ['list', 'show', 'accept', 'reject'];
 
@@ -30,9 +31,6 @@ export async function skillsCommand(flags: Parsed, surface: Surface): Promise<Re
   }
   if (action === 'list' && name !== '') throw usageError('skein skills list takes no name', 'skein skills show NAME');
   if (action !== 'list' && name === '') throw usageError(`skein skills ${action} needs the name of a skill`, 'skein skills');
-  if (directory !== null && (action !== 'accept' || directory === '')) {
-    throw usageError('--dir takes a directory, and applies only to accept', 'skein skills accept NAME --dir .claude/skills');
-  }
   const runs = unwrap(await surface.openRuns(surface.cwd));
   const site = skillSite(runs.repository);
   const { skills, unreadable } = unwrap(await listSkills(site));

@@ -1,4 +1,5 @@
 /** `skein task`: adds a task or a file of tasks to a live run, cancels a task, or dismisses tasks. */
+import { plural } from '../../../../core/kernel/plural.ts';
 import type { Runs } from '../../../../operations/repo/index.ts';
 import { chosenRunForTask, runNumber, completeTaskIds } from '../../../../operations/run-names.ts';
 import { namedTasks } from '../../../shared/held-tasks.ts';
@@ -10,7 +11,7 @@ import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { taskDocument } from '../../../shared/summary.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
-import { clean, plural } from '../../../shared/terminal.ts';
+import { clean } from '../../../shared/terminal.ts';
 
 export async function taskCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const misuse = findUsageError(flags);
@@ -92,9 +93,6 @@ function findUsageError(flags: Parsed): string | null {
     flags.text('text') !== null ||
     flags.text('id') !== null ||
     ['needs', 'files', 'capability'].some((name) => flags.all(name).length > 0);
-  if (action !== 'add' && (describesTask || hasFile || flags.on('wait'))) {
-    return '--text, --id, --needs, --files, --capability, --from and --wait apply only to add';
-  }
   return hasFile && (describesTask || word !== undefined)
     ? '--from takes the tasks from the file, so it cannot be combined with a title, --text, --id, --needs, --files or --capability'
     : null;
