@@ -9,14 +9,7 @@ import { checkArgument, checkOptions, is, errorMessage, type OptionRule } from '
 import type { ApprovalRequest } from '../fleet/engine/approvals/approval-store.ts';
 import type { AgentContext, Step, StepOptions } from '../fleet/engine/definition/context.ts';
 import { NonRetryableError } from '../fleet/engine/open.ts';
-import {
-  adapters,
-  contextItems,
-  type Decision,
-  DECISION,
-  type DecisionOptions,
-  executions,
-} from '../fleet/engine/execution/run-log.ts';
+import { type Decision, DECISION, type DecisionOptions } from '../fleet/engine/execution/run-log.ts';
 import { runInTool } from '../fleet/engine/operations/map-items.ts';
 import { failRunningStep, noteStepInput, reserveInStep, runningStep } from '../fleet/engine/operations/step-runner.ts';
 import {
@@ -42,11 +35,10 @@ import { decisionName, defaultReason, type StoredDecision, StoredDecisions, tagg
 import { toolKeys } from './tool-keys.ts';
 import { combineSignals, enclosingTool, refuseInToolStep, type RunTool, toJson, type ToolCall, ToolSteps } from './tool-step.ts';
 import { countingUsage } from './tool-usage.ts';
+import { contextItem, runServices } from '../fleet/engine/execution/context-services.ts';
 
 export { warnOnce };
 export { currentStep, type ToolCall } from './tool-step.ts';
-
-adapters.isLoaded = true;
 
 const SHOWN_OUTPUT_CHARS_MAX = 1_000_000;
 const FREE: TokenPrice = { inputPerMillion: 0, outputPerMillion: 0 };
@@ -322,7 +314,7 @@ export class DurableCalls {
     const { id: toolCallId, name } = call;
     const outer = enclosingTool(this.#ctx)?.name;
     if (outer !== undefined) throw refuseInToolStep(outer, `the tool ${name} cannot be called inside the tool ${outer}`);
-    toolKeys(executions.get(this.#ctx.message)); // its marker has to precede the first decision
+    toolKeys(this.#ctx); // its marker has to precede the first decision
     const input = toJson(call.input);
     const wasAsked = stored?.wasAsked ?? need.approval !== undefined;
     const approval = wasAsked ? (need.approval ?? defaultReason(name)) : undefined;
@@ -359,7 +351,7 @@ export class DurableCalls {
     const options = Object.hasOwn(byName, name) ? byName[name] : undefined;
     const show = (output: unknown): void =>
       void this.#write({ type: 'tool-output-available', toolCallId, output: output ?? null, preliminary: true });
-    const execution = runningStep() === undefined ? executions.get(this.#ctx.message) : undefined;
+    const execution = runningStep() === undefined ? runServices(this.#ctx)?.execution : undefined;
     const inline =
       execution && new InlineCall(this.#ctx, execution, fromPage === undefined ? call : { ...call, isOutdated: false });
     const runInline = (): unknown => run(callerSignal, (preliminary) => call.onProgress?.([preliminary]));
@@ -381,8 +373,8 @@ export class DurableCalls {
 
   /** Runs a tool call, or one of its guardrails, with idempotency keys that do not depend on the call's id. */
   withKeys<T>(call: ToolCall, run: () => T): T {
-    const execution = runningStep() === undefined ? executions.get(this.#ctx.message) : undefined;
-    return runInTool(toolKeys(execution)?.identify(call, contextItems.get(this.#ctx) ?? execution?.items.running), run);
+    const keys = runningStep() === undefined ? toolKeys(this.#ctx) : null;
+    return runInTool(keys?.identify(call, contextItem(this.#ctx)), run);
   }
 
   /** Writes the output of a tool call to the stream. */

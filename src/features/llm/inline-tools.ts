@@ -9,16 +9,15 @@ import { currentBranch } from '../fleet/engine/inference.ts';
 import { isNumbered, type LoggedOperation } from '../fleet/engine/core/index.ts';
 import { skipStored, startAnywhere } from '../fleet/engine/execution/execution-skips.ts';
 import type { Execution } from '../fleet/engine/execution/execution.ts';
-import { contextItems, operationsAhead } from '../fleet/engine/execution/run-log.ts';
+import { operationsAhead } from '../fleet/engine/execution/run-log.ts';
 import { encodeValue } from '../fleet/engine/storage/values.ts';
 import { isDecision, isNotRun, StoredDecisions } from './stored-decisions.ts';
 import { type ToolCall, toolStepName, toStorable } from './tool-step.ts';
+import { contextItem } from '../fleet/engine/execution/context-services.ts';
+import { contextState } from './run-state.ts';
 
 /** A result is stored as text inside JSON, which can double its size. */
 const RESULT_BYTES_MAX = PAYLOAD_BYTES_MAX / 4;
-
-/** By handler context: how often each call has occurred, because providers repeat ids. */
-const occurrences = new WeakMap<object, Map<string, number>>();
 
 /** Create one for every tool call, since a tool that is a step now may have been none in an earlier run. */
 export class InlineCall {
@@ -37,8 +36,8 @@ export class InlineCall {
     this.#call = call;
     const outer = execution.scope ?? '';
     const identity = JSON.stringify([outer, call.name, call.id]);
-    const counts = occurrences.get(ctx) ?? new Map<string, number>();
-    occurrences.set(ctx, counts.set(identity, (counts.get(identity) ?? 0) + 1));
+    const { occurrences: counts } = contextState(ctx);
+    counts.set(identity, (counts.get(identity) ?? 0) + 1);
     const key = sha256Hex(identity + counts.get(identity)).slice(0, 12);
     this.#scope = outer + key;
     const label = `${call.name.slice(0, 100)} #${key}`;
@@ -79,7 +78,7 @@ export class InlineCall {
     const decisions = new StoredDecisions(this.#ctx);
     const begun = [...this.#inBranch(), ...this.#inScope()];
     for (const logged of begun) {
-      skipStored(this.#execution, logged, contextItems.get(this.#ctx));
+      skipStored(this.#execution, logged, contextItem(this.#ctx));
       if (isDecision(logged)) decisions.nextTag();
     }
     const ending = this.#storedEnding();
@@ -90,7 +89,7 @@ export class InlineCall {
   }
 
   #end(name: string, result: () => unknown): Promise<unknown> {
-    return startAnywhere(this.#execution, contextItems.get(this.#ctx), () => this.#ctx.step(name, result));
+    return startAnywhere(this.#execution, contextItem(this.#ctx), () => this.#ctx.step(name, result));
   }
 
   #lostResult(): string {

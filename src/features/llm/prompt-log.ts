@@ -17,16 +17,12 @@ import {
   messageRole,
   type RecalledMemories,
 } from '../fleet/engine/streams/model-messages.ts';
+import type { AgentContext } from '../fleet/engine/definition/context.ts';
+import { runState } from './run-state.ts';
 
 const PART_CHARS_MAX = 16_000;
 const PROMPT_CHARS_MAX = 48_000;
 const CONTEXT_CHARS_MAX = 28_000;
-
-/**
- * By `ctx.message`, which the items of `ctx.map` share with their handler: the number of prompt logs created in that run. Each log
- * takes the next number as its `thread`, which identifies its conversation in the journal.
- */
-const threads = new WeakMap<object, number>();
 
 /** What the turn of a chat knows about its prompt. */
 export interface ChatPrompt {
@@ -64,10 +60,8 @@ export class PromptLog {
   readonly #thread: number;
   #last: Prompt | undefined;
 
-  constructor(ctx: { readonly message?: object }) {
-    const run = ctx.message ?? ctx;
-    this.#thread = (threads.get(run) ?? 0) + 1;
-    threads.set(run, this.#thread);
+  constructor(ctx: Pick<AgentContext, 'message'>) {
+    this.#thread = runState(ctx).promptLogs += 1;
   }
 
   /**

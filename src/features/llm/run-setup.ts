@@ -2,9 +2,9 @@
 import type { StepOptions } from '../fleet/engine/definition/context.ts';
 import { isFinal } from '../fleet/engine/failures.ts';
 import { findRethrown } from '../fleet/engine/execution/caught-failures.ts';
-import { contextItems, executions } from '../fleet/engine/execution/run-log.ts';
 import type { DurableContext } from './durable-calls.ts';
 import { isToolRetryable, STEP_DEFAULTS } from './retries.ts';
+import { contextItem, runServices } from '../fleet/engine/execution/context-services.ts';
 
 /** Calls the settings function of a chat. Its steps are matched by name, so a deploy can add and remove some. */
 export async function prepareTurn<T>(
@@ -12,7 +12,7 @@ export async function prepareTurn<T>(
   modelStep: StepOptions | undefined,
   prepare: () => T,
 ): Promise<Awaited<T>> {
-  const execution = executions.get(ctx.message);
+  const execution = runServices(ctx)?.execution;
   // A turn of release 0.4.0 has stored these steps in the order of all others.
   execution?.matchByName(ctx.patched('skein: settings are unordered') ? 'all' : 'new');
   try {
@@ -29,8 +29,8 @@ export async function prepareTurn<T>(
  * with the error counts the attempts. After its pause the handler runs from the top, and gets here again only if the outage lasts.
  */
 export function retryOutage(ctx: DurableContext, modelStep: StepOptions | undefined, error: unknown): Promise<never> {
-  const execution = executions.get(ctx.message);
-  if (execution?.canSuspend !== true || execution.isReplaying || contextItems.has(ctx)) throw error;
+  const execution = runServices(ctx)?.execution;
+  if (execution?.canSuspend !== true || execution.isReplaying || contextItem(ctx) !== undefined) throw error;
   if (isFinal(error) || !isToolRetryable(error) || findRethrown(error, execution.log) !== undefined) throw error;
   const { reserve: _reserve, ...options } = { ...STEP_DEFAULTS, ...modelStep };
   // An outage after further progress gets its own attempts.

@@ -9,8 +9,10 @@ import { truncateAfter } from '../../core/kernel/truncate.ts';
 import { currentBranch } from '../fleet/engine/inference.ts';
 import type { AgentContext } from '../fleet/engine/definition/context.ts';
 import { isNumbered, type LoggedOperation } from '../fleet/engine/core/index.ts';
-import { authorizationName, contextItems, operationsAhead } from '../fleet/engine/execution/run-log.ts';
+import { authorizationName, operationsAhead } from '../fleet/engine/execution/run-log.ts';
 import { readParsedInput, toJson, type ToolCall, toolStepName } from './tool-step.ts';
+import { contextItem } from '../fleet/engine/execution/context-services.ts';
+import { contextState } from './run-state.ts';
 
 const NAME = /^authorize (?<tool>.+) (?:#(?<key>[\da-f]{16})(?: \[call (?<tag>[\w-]+)\])?|[\da-f]{8})$/s;
 const REASON_CHARS_MAX = 400;
@@ -28,9 +30,6 @@ export interface StoredDecision {
 }
 
 type Context = Pick<AgentContext, 'message'> & Partial<Pick<AgentContext, 'idempotencyKey'>>;
-
-/** By handler context: how many tool calls have asked for authorization. This numbers their approval ids. */
-const authorizations = new WeakMap<object, number>();
 
 export class StoredDecisions {
   readonly #ctx: Context;
@@ -51,9 +50,7 @@ export class StoredDecisions {
 
   /** Counts an authorization, and returns what tells it from the others of the message. */
   nextTag(): string {
-    const number = (authorizations.get(this.#ctx) ?? 0) + 1;
-    authorizations.set(this.#ctx, number);
-    return this.#tag(number);
+    return this.#tag((contextState(this.#ctx).authorizations += 1));
   }
 
   /** The decision about exactly this call. `approval` is the reason that release 0.4.0 may have stored with it. */
@@ -97,7 +94,7 @@ export class StoredDecisions {
   #hashedNames({ name: tool, input }: ToolCall, reason: string, count: number): Map<string, string | undefined> {
     const data = { tool, input: toJson(input) };
     const names = new Map<string, string | undefined>([[authorizationName(tool, data), undefined]]);
-    for (let number = (authorizations.get(this.#ctx) ?? 0) + count; number > 0; number--) {
+    for (let number = contextState(this.#ctx).authorizations + count; number > 0; number--) {
       const tag = this.#tag(number);
       names.set(authorizationName(tool, { ...data, approval: taggedReason(reason, tag) }), tag);
     }
@@ -109,7 +106,7 @@ export class StoredDecisions {
   }
 
   #inBranch(operations: LoggedOperation[]): LoggedOperation[] {
-    if (operations.length === 0 || contextItems.has(this.#ctx)) return operations;
+    if (operations.length === 0 || contextItem(this.#ctx) !== undefined) return operations;
     const branch = currentBranch() ?? '';
     return operations.filter((logged) => (isNumbered(logged) ? '' : logged.branch) === branch);
   }

@@ -9,28 +9,30 @@ import { currentBranch } from '../fleet/engine/inference.ts';
 import { type MapItem, TOOL_KEYS, type ToolScope } from '../fleet/engine/operations/map-items.ts';
 import { isDecision } from './stored-decisions.ts';
 import { toJson, type ToolCall, toolStepName } from './tool-step.ts';
+import { runServices } from '../fleet/engine/execution/context-services.ts';
+import type { AgentContext } from '../fleet/engine/definition/context.ts';
+import { runState } from './run-state.ts';
 
 const ID_MARKER = /^skein: call (\w+) is (\w+)$/;
-
-const runs = new WeakMap<Execution, ToolKeys | null>();
 
 /**
  * Call it before a tool call is authorized. Returns null for a message that has authorized one without the marker, as release 0.5.0
  * does. Such a tool may have sent its key without storing anything, so the message keeps its keys by call id.
  */
-export function toolKeys(execution: Execution | undefined): ToolKeys | null {
+export function toolKeys(ctx: Pick<AgentContext, 'message'>): ToolKeys | null {
+  const execution = runServices(ctx)?.execution;
   if (execution === undefined) return null;
-  if (!runs.has(execution)) {
-    const { log, started } = execution;
-    const hasCalled = [...log.operations.values()].some((logged) => isDecision(logged) && !started.has(logged.at));
-    const isEnabled = log.patches.has(TOOL_KEYS) || (!hasCalled && execution.hasToolKeys);
-    if (isEnabled) void mark(execution, TOOL_KEYS);
-    runs.set(execution, isEnabled ? new ToolKeys(execution) : null);
-  }
-  return runs.get(execution) ?? null;
+
+  const state = runState(ctx);
+  if (state.toolKeys !== undefined) return state.toolKeys;
+  const { log, started } = execution;
+  const hasCalled = [...log.operations.values()].some((logged) => isDecision(logged) && !started.has(logged.at));
+  if (hasCalled && !log.patches.has(TOOL_KEYS)) return (state.toolKeys = null);
+  void mark(execution, TOOL_KEYS);
+  return (state.toolKeys = new ToolKeys(execution));
 }
 
-class ToolKeys {
+export class ToolKeys {
   readonly #execution: Execution;
   /** The ids that earlier runs have given, by occurrence. They are stored because a replay may reach equal calls in another order. */
   readonly #storedIds = new Map<string, string>();
@@ -47,9 +49,10 @@ class ToolKeys {
   }
 
   /** The id leaves out an enclosing tool call, because the model may phrase its request to a sub-agent differently. */
-  identify(call: ToolCall, item: MapItem | undefined): ToolScope {
+  identify(call: ToolCall, contextItem: MapItem | undefined): ToolScope {
     const { name, qualifiedName = name, writtenInput } = call;
     const { items, scope = '' } = this.#execution;
+    const item = contextItem ?? items.running;
     const branch = item === undefined ? (currentBranch() ?? '') : '';
     const tool = [item?.id ?? '', qualifiedName];
 

@@ -9,9 +9,9 @@ import { errorMessage, sha256Hex, SkeinError, TimeoutError } from '../../core/ke
 import type { AgentContext, Step, StepOptions } from '../fleet/engine/definition/context.ts';
 import type { Execution } from '../fleet/engine/execution/execution.ts';
 import { warnOnce } from '../fleet/engine/execution/replay-check.ts';
-import { executions } from '../fleet/engine/execution/run-log.ts';
 import { runningStep } from '../fleet/engine/operations/step-runner.ts';
 import { hasNotConnected, isResponseLost, isToolRetryable } from './retries.ts';
+import { runServices } from '../fleet/engine/execution/context-services.ts';
 
 /** `unsent`: the attempt has sent nothing. `failed`: it threw an ordinary error. `keyed`: the tool reads its idempotency key. */
 type Marker = `${'began' | 'unsent' | 'failed'} ${number}` | 'keyed';
@@ -48,7 +48,7 @@ export class ToolAttempt {
     this.#ctx = ctx;
     this.#tool = name;
     this.#hasOwnRetries = (maxAttempts ?? backoff ?? shouldRetry) !== undefined;
-    const execution = executions.get(ctx.message);
+    const execution = runServices(ctx)?.execution;
     if (execution !== undefined && isApproved === true && (!this.#hasOwnRetries || maxAttempts === 1)) {
       this.#guard = { execution, prefix: `skein: tool ${sha256Hex(idempotencyKey).slice(0, 16)} ` };
     }

@@ -1,14 +1,17 @@
 /** Adapts a fleet's memory to the `AgentMemory` interface that the coding agents of a run use. */
-import { type Caller, fleetMemories } from '../../features/fleet/memory/context-methods.ts';
+import { fleetServices } from '../../features/fleet/calls/handler-services.ts';
+import type { Caller } from '../../features/fleet/memory/context-methods.ts';
+import { agentAddress } from '../../features/fleet/names.ts';
 import type { AgentContext } from '../../features/fleet/engine/index.ts';
 import type { AgentMemory } from '../../features/run/index.ts';
 
 /** Returns null outside a fleet, where a run uses the memory of its repository. */
-export function fleetMemory(ctx: Pick<AgentContext, 'message'>, signal: AbortSignal): AgentMemory | null {
-  const found = fleetMemories.get(ctx);
-  if (found === undefined) return null;
+export function fleetMemory(ctx: Pick<AgentContext, 'message' | 'runtime'>, signal: AbortSignal): AgentMemory | null {
+  const services = fleetServices(ctx);
+  if (services === undefined) return null;
 
-  const { store, fleet } = found;
+  const { name: fleet, memory } = services;
+  const store = memory.of?.(agentAddress(fleet, ctx.runtime.name)) ?? memory;
   const { correlation, id, time, user } = ctx.message;
   const buildCaller = (path: string, idempotencyKey: string): Caller => ({
     agent: `agent:${fleet}/${path}`,

@@ -6,8 +6,8 @@
  * together. Costs are in millionths of a USD, except in fields named `usd` or `costUsd`.
  */
 import { InvalidOptionError, type Json } from '../../core/kernel/index.ts';
-import { fleetMemories } from '../../features/fleet/memory/context-methods.ts';
-import { type AgentContext, type Meter, meters, NonRetryableError } from '../../features/fleet/engine/index.ts';
+import { fleetServices } from '../../features/fleet/calls/handler-services.ts';
+import { type AgentContext, type Meter, NonRetryableError } from '../../features/fleet/engine/index.ts';
 import { readCaller, updateCaller } from '../../features/run/caller.ts';
 import { learnPending } from '../../features/run/agents/context/learn-pending.ts';
 import type { RunView } from '../../features/run/index.ts';
@@ -21,6 +21,7 @@ import type { Tip } from './remote.ts';
 import { costSoFar, detailsBetween, newState, collectRemarks, spendBetween, type TaskState, withCost } from './task-state.ts';
 import { attemptNotes } from './verdict.ts';
 import { orFail, orRetry, type Workplace } from './workplace.ts';
+import { runServices } from '../../features/fleet/engine/execution/context-services.ts';
 
 /** The task's run on this machine: its number, its records, and a `version` that changes whenever the run does. */
 export interface CurrentRun {
@@ -52,13 +53,13 @@ export class TaskCall {
     ctx: AgentContext<null, never>,
     progress: ProgressReporter,
   ) {
-    this.meter = meters.get(ctx)!;
+    this.meter = runServices(ctx)!.meter!;
     this.#openWorkplace = open;
     this.request = request;
     this.ctx = ctx;
     this.progress = progress;
     this.state = (ctx.state as TaskState | null) ?? newState(ctx.message.id);
-    const cluster = fleetMemories.get(ctx)?.cluster;
+    const cluster = fleetServices(ctx)?.cluster;
     this.cluster = cluster === undefined ? null : { cluster };
   }
 

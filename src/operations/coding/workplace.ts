@@ -16,6 +16,7 @@ import { attachmentsDirectory, removeAbandonedAttachments, withAttachments } fro
 import type { Attachment } from './contract.ts';
 import type { CodingAgentOptions, RunSettings } from './options.ts';
 import { Remote } from './remote.ts';
+import { agentServices } from '../../features/fleet/engine/execution/context-services.ts';
 
 export class Workplace {
   readonly name: string;
@@ -30,11 +31,6 @@ export class Workplace {
   #callers = new Map<string, { readonly version: string; readonly caller: RunCaller | null }>();
   /** For each task, a promise that resolves when its latest step has ended. */
   readonly #lastSteps = new Map<string, Promise<unknown>>();
-  /**
-   * For each running fleet (`AgentRuntime`): a controller that aborts when the fleet closes, and the steps that must end before
-   * it has closed.
-   */
-  readonly #runtimes = new WeakMap<AgentRuntime, { readonly closed: AbortController; readonly steps: Set<Promise<unknown>> }>();
 
   static async open(name: string, options: CodingAgentOptions): Promise<Workplace> {
     const { sandbox } = options.settings?.current.run.request ?? options.request ?? {};
@@ -107,21 +103,15 @@ export class Workplace {
    * of the fleet wait for it.
    */
   runExclusive<T>(task: string, runtime: AgentRuntime, step: (closed: AbortSignal) => Promise<T>): Promise<T> {
-    if (!this.#runtimes.has(runtime)) {
-      const own = { closed: new AbortController(), steps: new Set<Promise<unknown>>() };
-      this.#runtimes.set(runtime, own);
-      runtime.onClose(async () => {
-        own.closed.abort();
-        await Promise.all(own.steps);
-      });
-    }
-    const { closed, steps } = this.#runtimes.get(runtime)!;
-    return this.#enqueue(task, () => step(closed.signal), steps);
+    const { closers } = agentServices({ runtime });
+    const result = this.#enqueue(task, () => step(closers.signal));
+    closers.waitFor(result);
+    return result;
   }
 
   /** Runs `work` unless a step of the task is running or queued. Later steps wait for it. */
   async ifIdle(task: string, work: () => Promise<void>): Promise<void> {
-    if (!this.#lastSteps.has(task)) await this.#enqueue(task, work, new Set());
+    if (!this.#lastSteps.has(task)) await this.#enqueue(task, work);
   }
 
   async drop(run: string, runs: Runs = this.runs): Promise<void> {
@@ -130,14 +120,12 @@ export class Workplace {
     orRetry(await runs.drop(run, { force: true }));
   }
 
-  #enqueue<T>(task: string, step: () => Promise<T>, steps: Set<Promise<unknown>>): Promise<T> {
+  #enqueue<T>(task: string, step: () => Promise<T>): Promise<T> {
     const result = Promise.resolve(this.#lastSteps.get(task)).then(step);
     const release = (): void => {
-      steps.delete(ended);
       if (this.#lastSteps.get(task) === ended) this.#lastSteps.delete(task);
     };
     const ended = result.then(release, release);
-    steps.add(ended);
     this.#lastSteps.set(task, ended);
     return result;
   }

@@ -3,7 +3,8 @@
  * unfinished is carried out, because the next turn decides afresh. The exception is a round, whose request may have been sent:
  * it is recorded, so that it is not paid for twice.
  */
-import { type AgentContext, meters } from '../../features/fleet/engine/index.ts';
+import type { AgentContext } from '../../features/fleet/engine/index.ts';
+import { runServices } from '../../features/fleet/engine/execution/context-services.ts';
 import { firstRound, roundForComments } from './feedback.ts';
 import { Changed } from './messages.ts';
 import type { Observation } from './observation.ts';
@@ -16,7 +17,8 @@ export async function endEarlierTurn(ctx: AgentContext<TicketState>, ticket: str
   let { state } = ctx;
   let observation: Observation | null = null;
   let isForCi = false;
-  for (const name of meters.get(ctx)!.storedOperations()) {
+  const stored = [...runServices(ctx)!.execution.log.operations.values()].toSorted((a, b) => a.at - b.at);
+  for (const { name } of stored) {
     if (name === 'start work') {
       const action = earlierRound(state, observation!, isForCi);
       if (action.task !== undefined) state = withHandled({ ...state, task: action.task }, action.handles);

@@ -6,7 +6,7 @@
  * that has the tickets, and the `forge` is the one that has the pull requests.
  */
 import { errorMessage } from '../../core/kernel/index.ts';
-import { fleetMemories } from '../../features/fleet/memory/context-methods.ts';
+import { fleetServices } from '../../features/fleet/calls/handler-services.ts';
 import { type AgentContext, NonRetryableError, type Step } from '../../features/fleet/engine/index.ts';
 import type { CodingRequest } from '../coding/contract.ts';
 import { endEarlierTurn } from './earlier-turn.ts';
@@ -181,7 +181,7 @@ export class TicketTurn {
       ...(observation.attributes && { attributes: observation.attributes }),
       ...(observation.needs && { needs: observation.needs }),
       // The round fills this in.
-      ...(observation.needs && fleetMemories.get(this.#ctx)?.cluster !== undefined && { neededDecisions: [] }),
+      ...(observation.needs && fleetServices(this.#ctx)?.cluster !== undefined && { neededDecisions: [] }),
       ...(reply && { reply }),
       ...(approve && { approve }),
       ...(discard && { discard }),

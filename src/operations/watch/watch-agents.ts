@@ -4,7 +4,6 @@
  */
 import { errorMessage, sha256Hex } from '../../core/kernel/index.ts';
 import type { Agent, AgentContext } from '../../features/fleet/engine/index.ts';
-import { metered } from '../../features/fleet/engine/operations/meter.ts';
 import { agent } from '../../features/fleet/engine/open.ts';
 import type { CodingVerdict } from '../coding/contract.ts';
 import type { QueueState } from './merge-queue.ts';
@@ -135,8 +134,7 @@ export function watchAgents(service: Service, pauseMs: () => number): Agent[] {
       return 'head' in message ? mergeTicket(service, ctx, message) : changeQueue(ctx, message.ticket, message.isJoining);
     },
   );
-  // The ticket agent is metered only so that it can read the steps that an earlier release has stored.
-  return [poll, metered(tickets), rounds, merger, reminders];
+  return [poll, tickets, rounds, merger, reminders];
 }
 
 /**

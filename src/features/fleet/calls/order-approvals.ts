@@ -6,12 +6,9 @@ import { createHash, createPrivateKey, createPublicKey, type KeyObject, sign, ve
 import { trading } from '../../../core/contracts/index.ts';
 import { canonicalJson, checkArgument, equalJson, InvalidOptionError, is, sha256Hex } from '../../../core/kernel/index.ts';
 import { readApproval } from '../../../core/ports/index.ts';
-import { inputPreparers } from '../engine/execution/run-hooks.ts';
 import { asFinal } from '../engine/failures.ts';
 import type { AgentContext } from '../engine/index.ts';
-
-/** Returns the 32 bytes from which a fleet derives the key of its approvals. */
-type ApprovalSeed = () => Promise<Uint8Array>;
+import { fleetServices } from './handler-services.ts';
 
 /** The `approval` with which an agent emits an order. The policy gate replaces it with a signed one if it lets the order pass. */
 export const PENDING_APPROVAL: trading.Approval = Object.freeze({
@@ -20,8 +17,6 @@ export const PENDING_APPROVAL: trading.Approval = Object.freeze({
   key_id: '0'.repeat(32),
   signature: `${'A'.repeat(86)}==`,
 });
-
-const approvalSeeds = new WeakMap<AgentContext['runtime'], ApprovalSeed>();
 
 /** The DER encoding of an Ed25519 private key, up to its seed (RFC 8410). */
 const PKCS8_PREFIX = Buffer.from('302e020100300506032b657004220420', 'hex');
@@ -41,7 +36,7 @@ export function approvalKey(ctx: Pick<AgentContext, 'runtime' | 'step'>): Promis
       (value) => is.object(value, '') === null && typeof (value as { step?: unknown }).step === 'function',
     ),
   );
-  return ctx.step('approval key', async () => publicApprovalKey(await readSeed(ctx.runtime)));
+  return ctx.step('approval key', async () => publicApprovalKey(await readSeed(ctx)));
 }
 
 /** As 64 hexadecimal digits. */
@@ -66,16 +61,15 @@ export function verifyApproval(order: trading.Route, key: string): boolean {
   return verify(null, signedBytes(order, claims), publicKey, Buffer.from(signature, 'base64'));
 }
 
-/** Has a pending approval signed before the handler gets its message. Any other approval stays as its sender made it. */
-export function prepareApproval(ctx: AgentContext, seed: ApprovalSeed | undefined): void {
-  if (seed !== undefined && !approvalSeeds.has(ctx.runtime)) approvalSeeds.set(ctx.runtime, seed);
+/** Returns a task that signs the message's pending approval. Any other approval stays as its sender made it. */
+export function prepareApproval(ctx: AgentContext): (() => Promise<unknown>) | undefined {
   const { type, data, approvals } = ctx.message;
-  if (type !== trading.RouteIntent.type || !trading.RouteIntent.check(data)) return;
+  if (type !== trading.RouteIntent.type || !trading.RouteIntent.check(data)) return undefined;
   const decision = readApproval(approvals.at(-1) ?? '');
-  if (decision === null || !equalJson(data.approval, PENDING_APPROVAL)) return;
+  if (decision === null || !equalJson(data.approval, PENDING_APPROVAL)) return undefined;
 
   const approve = async (): Promise<trading.Approval> => {
-    const secret = await readSeed(ctx.runtime);
+    const secret = await readSeed(ctx);
     const claims = {
       decision_id: decision.id,
       // With a policy of its own, a fleet joins two hashes.
@@ -84,16 +78,17 @@ export function prepareApproval(ctx: AgentContext, seed: ApprovalSeed | undefine
     };
     return { ...claims, signature: sign(null, signedBytes(data, claims), privateKey(secret)).toString('base64') };
   };
-  inputPreparers.set(ctx.message, async () => Object.assign(data, { approval: await ctx.step('approval', approve) }));
+  return async () => Object.assign(data, { approval: await ctx.step('approval', approve) });
 }
 
 function signedBytes(order: trading.Route, claims: Omit<trading.Approval, 'signature'>): Buffer {
   return Buffer.from(`skein/order-approval/1\0${canonicalJson({ ...order, approval: claims })}`);
 }
 
-function readSeed(runtime: AgentContext['runtime']): Promise<Uint8Array> {
-  const seed = approvalSeeds.get(runtime);
-  if (seed === undefined) throw asFinal(new InvalidOptionError('approvalKey needs a fleet: use fleet() instead of openFlow()'));
+function readSeed(ctx: Pick<AgentContext, 'runtime'>): Promise<Uint8Array> {
+  const seed = fleetServices(ctx)?.approvalSeed;
+  if (seed === undefined)
+    throw asFinal(new InvalidOptionError('approvalKey needs a fleet: test this agent with simulateFleet()'));
   return seed();
 }
 

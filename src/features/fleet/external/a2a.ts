@@ -28,6 +28,7 @@ import {
   request,
   parseEndpointUrl,
 } from './endpoint.ts';
+import { agentServices } from '../engine/execution/context-services.ts';
 
 const POLL_MS = { first: 50, max: 2000 } as const;
 const CANCEL_MS = 2000;
@@ -87,9 +88,6 @@ export function a2a<T = unknown>(url: string | URL, options: A2aOptions<T> = {})
   });
 }
 
-/** The requests to cancel a remote task that are still in flight, for each local agent. A closing fleet waits for them. */
-const cancelling = new WeakMap<AgentContext['runtime'], Set<Promise<unknown>>>();
-
 class RemoteAgent {
   readonly #sdk: Sdk;
   readonly #client: Client;
@@ -101,10 +99,6 @@ class RemoteAgent {
     this.#client = client;
     this.#label = label;
     this.#ctx = ctx;
-    if (cancelling.has(ctx.runtime)) return;
-    const pending = new Set<Promise<unknown>>();
-    cancelling.set(ctx.runtime, pending);
-    ctx.runtime.onClose(async () => void (await Promise.all(pending)));
   }
 
   /**
@@ -112,7 +106,7 @@ class RemoteAgent {
    * attempt started. Returns null if that task was cancelled or no longer exists.
    */
   async ask(prompt: unknown, round: number): Promise<Content | null> {
-    const { signal, runtime } = this.#ctx;
+    const { signal } = this.#ctx;
     let newTask: Task | null = null;
     const sent = await this.#ctx.step('a2a', async (): Promise<Sent> => {
       const reply = await this.#send(prompt, round);
@@ -122,12 +116,9 @@ class RemoteAgent {
     });
     if (!('taskId' in sent)) return sent;
     const cancel = (): void => {
-      const pending = cancelling.get(runtime)!;
-      const done: Promise<unknown> = this.#client
-        .cancelTask({ id: sent.taskId, tenant: '', metadata: {} }, { signal: AbortSignal.timeout(CANCEL_MS) })
-        .catch(() => {}) // if the cancellation fails, the next attempt follows the task that is still running
-        .finally(() => pending.delete(done));
-      pending.add(done);
+      // If the cancellation fails, the next attempt follows the task that is still running.
+      const options = { signal: AbortSignal.timeout(CANCEL_MS) };
+      agentServices(this.#ctx).closers.waitFor(this.#client.cancelTask({ id: sent.taskId, tenant: '', metadata: {} }, options));
     };
     if (signal.aborted) cancel();
     else signal.addEventListener('abort', cancel, { once: true });

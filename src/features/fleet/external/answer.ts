@@ -20,7 +20,7 @@ import { NonRetryableError } from '../engine/open.ts';
 import type { AgentContext } from '../engine/index.ts';
 import type { ExternalResult } from '../keys/external-result.ts';
 import type { RequestFields } from '../keys/statement.ts';
-import { agentFleets } from '../mesh/handler-methods.ts';
+import { fleetServices } from '../calls/handler-services.ts';
 
 const EXCERPT_CHARS_MAX = 500;
 
@@ -74,9 +74,9 @@ export interface SignatureRequest {
 
 /** Returns null where no key registry runs, as in a simulation. `isPerNode` means that each node starts its own program. */
 export function requestSignature(data: unknown, ctx: AgentContext, isPerNode: boolean): SignatureRequest | null {
-  const found = agentFleets.get(ctx.runtime);
-  if (found?.mesh.acceptResult === undefined) return null;
-  const { fleet, partition, mesh } = found;
+  const services = fleetServices(ctx);
+  if (services?.mesh?.acceptResult === undefined) return null;
+  const { name: fleet, partition = 0, mesh } = services;
   const salt = randomUUID();
   const fields = { fleet, salt, digest: hash('sha256', salt + canonicalJson(JSON.parse(JSON.stringify(data ?? null)))) };
   const request = {

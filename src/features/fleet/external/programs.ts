@@ -5,6 +5,7 @@
 import { checkArgument, ClosedError, is, type OptionRules } from '../../../core/kernel/index.ts';
 import type { AgentContext } from '../engine/index.ts';
 import { Program, type ProgramSpec } from '../io/program.ts';
+import { agentServices } from '../engine/execution/context-services.ts';
 
 /** The working directory and the environment of a program. */
 export interface ProgramOptions {
@@ -31,21 +32,11 @@ export function toProgramSpec(owner: string, argv: readonly string[], { cwd, env
   return { argv: [...argv], cwd, env: { ...env } };
 }
 
-/** The running programs of each agent, or null once its fleet has closed. */
-const running = new WeakMap<AgentContext['runtime'], Set<Program> | null>();
+export function startProgram(ctx: AgentContext, spec: ProgramSpec, onOutput: (chunk: Buffer) => void): Program {
+  const { closers } = agentServices(ctx);
+  if (closers.signal.aborted) throw new ClosedError(`agent ${ctx.runtime.name} is closed`);
 
-export function startProgram({ runtime }: AgentContext, spec: ProgramSpec, onOutput: (chunk: Buffer) => void): Program {
-  if (running.get(runtime) === null) throw new ClosedError(`agent ${runtime.name} is closed`);
-  const programs = running.get(runtime) ?? new Set<Program>();
-  if (!running.has(runtime)) {
-    running.set(runtime, programs);
-    runtime.onClose(async () => {
-      running.set(runtime, null);
-      await Promise.all([...programs].map((one) => one.stop()));
-    });
-  }
   const program = new Program(spec, onOutput);
-  programs.add(program);
-  void program.exited.then(() => programs.delete(program));
+  void program.exited.then(closers.add(() => program.stop()));
   return program;
 }

@@ -15,21 +15,12 @@ import { asStorageFailure } from '../engine/failures.ts';
 import type { Agent, AgentContext } from '../engine/index.ts';
 import { noteStepInput } from '../engine/operations/step-runner.ts';
 import { acceptPayload } from '../engine/storage/payloads.ts';
-import { userMemoryHooks } from '../engine/operations/user-memory-hooks.ts';
+import type { UserMemory } from '../engine/operations/user-memory.ts';
 import { refuseUndefinedUser } from '../../memory/errors.ts';
 import { forgetOwn, NEWEST_OWN, searchOwn } from './own-memories.ts';
 import type { Caller, Match, PendingLearn, RecallStore } from './recall-store.ts';
 
 export type { Caller, PendingLearn, RecallStore };
-
-/**
- * Maps a handler's context to the agent's memory store and the id of its cluster. It is filled only for agents that are marked
- * with `metered()`, such as coding agents, which pass both on to the programs that they start.
- */
-export const fleetMemories: WeakMap<
-  object,
-  { readonly store: RecallStore; readonly fleet: string; readonly cluster: string | undefined }
-> = new WeakMap();
 
 const STORAGE_CODES: ReadonlySet<unknown> = new Set(['disk-full', 'full', 'storage', 'ENOSPC', 'EDQUOT']);
 
@@ -49,7 +40,6 @@ export function memoryMethods(
   ctx: AgentContext,
   address: string,
   beforeCommit: (task: () => Promise<void>) => void,
-  weighsConfidence = true,
 ): Pick<AgentContext, 'recall' | 'learn' | 'revise' | 'forget' | 'verify'> {
   let learnCount = 0;
   const change = (name: string, id: string, revision: memory.Revision | null): Promise<boolean> =>
@@ -71,45 +61,6 @@ export function memoryMethods(
       },
       { ledger: true },
     );
-  const recall = async (
-    runner: Pick<AgentContext, 'step' | 'busy'>,
-    query: string | memory.RecallRequest,
-    search: (store: RecallStore, caller: Caller, request: memory.RecallRequest) => Promise<readonly Match[]>,
-  ): Promise<memory.EngramRecord[]> => {
-    const store = rootStore.of?.(address) ?? rootStore;
-    const request = parseArgument(memory.RecallIntent, query, 'the query of recall()');
-    const stored = await runner.step(
-      'recall',
-      async () => {
-        // A user's export lists their queries.
-        if (ctx.message.user !== undefined) noteStepInput(() => request);
-        const matches = await search(store, callerFromContext(ctx, address), request).catch(rethrowMarkingStorage);
-        // Earlier releases store and read only ids.
-        return matches.map(({ id, confidence }) => (confidence === undefined || !weighsConfidence ? id : { id, confidence }));
-      },
-      { ledger: true },
-    );
-    const matches = stored.map((match): Match => (typeof match === 'string' ? { id: match } : match));
-
-    // The step may have run on another node, so this replica may not have the memories yet.
-    if (store.catchUp !== undefined && matches.some(({ id }) => store.read(id) === null)) {
-      await runner.busy(store.catchUp(ctx.signal));
-    }
-    const found = matches.flatMap(({ id, confidence }) => {
-      const record = store.read(id);
-      return record === null ? [] : { ...record, confidence: confidence ?? record.confidence };
-    });
-    return request.tags === undefined ? found : found.map((record) => withValuesFrom(found, record));
-  };
-  if (ctx.message.user !== undefined) {
-    userMemoryHooks.set(ctx.message, {
-      recall: (runner) => recall(runner, NEWEST_OWN, (store, caller) => searchOwn(store, caller, ctx.message.time)),
-      forget(ids, { idempotencyKey, signal }) {
-        const caller = { ...callerFromContext(ctx, address), idempotencyKey, signal };
-        return forgetOwn(rootStore.of?.(address) ?? rootStore, caller, ids).catch(rethrowMarkingStorage);
-      },
-    });
-  }
   return {
     async revise(id, given) {
       const fields = typeof given === 'string' ? { text: given } : given;
@@ -130,7 +81,7 @@ export function memoryMethods(
         { ledger: true },
       );
     },
-    recall: (query) => recall(ctx, query, (store, caller, request) => store.search(request, caller)),
+    recall: (query) => recall(rootStore, ctx, address, query, (store, caller, request) => store.search(request, caller)),
     learn(fact) {
       const what = 'the argument of learn()';
       const parsed = parseArgument(memory.LearnIntent, fact, what);
@@ -142,7 +93,7 @@ export function memoryMethods(
           throw new NonRetryableError(`the memory ${id} is common to all users, so a user's message cannot replace it`);
         }
       }
-      // As links, the request can be stored by a node of an earlier release, and also if a replaced memory is erased meanwhile.
+      // As links, the request can be stored even if a replaced memory is erased meanwhile.
       const given = parseArgument(memory.LearnIntent, memory.withReplacesAsLinks(parsed), what);
       const request = given.instance === undefined ? given : { ...given, scope: given.scope ?? 'instance' };
       // The key depends on the request's content. A replay therefore gets the same key, and an attempt that learns something else
@@ -152,7 +103,6 @@ export function memoryMethods(
       const item = `${address.slice(address.indexOf('/') + 1)}/${ctx.message.id}`;
       const { user } = ctx.message;
       beforeCommit(async () => {
-        if (rootStore.untilSupported !== undefined) await rootStore.untilSupported(request, ctx.signal);
         const { pending } = rootStore.of?.(address) ?? rootStore;
         // The store recognises the agent's own scope only by its short name.
         const scope = request.scope === `agent/${address.slice(address.indexOf('/') + 1)}` && { scope: 'agent' };
@@ -160,6 +110,48 @@ export function memoryMethods(
       });
     },
   };
+}
+
+export function userMemory(rootStore: RecallStore, message: AgentContext['message'], address: string): UserMemory {
+  return {
+    recall: (ctx) => recall(rootStore, ctx, address, NEWEST_OWN, (store, caller) => searchOwn(store, caller, message.time)),
+    forget(ids, { idempotencyKey, signal }) {
+      const caller = callerFromContext({ message, idempotencyKey, signal }, address);
+      return forgetOwn(rootStore.of?.(address) ?? rootStore, caller, ids).catch(rethrowMarkingStorage);
+    },
+  };
+}
+
+async function recall(
+  rootStore: RecallStore,
+  ctx: AgentContext,
+  address: string,
+  query: string | memory.RecallRequest,
+  search: (store: RecallStore, caller: Caller, request: memory.RecallRequest) => Promise<readonly Match[]>,
+): Promise<memory.EngramRecord[]> {
+  const store = rootStore.of?.(address) ?? rootStore;
+  const request = parseArgument(memory.RecallIntent, query, 'the query of recall()');
+  const stored = await ctx.step(
+    'recall',
+    async () => {
+      // A user's export lists their queries.
+      if (ctx.message.user !== undefined) noteStepInput(() => request);
+      const matches = await search(store, callerFromContext(ctx, address), request).catch(rethrowMarkingStorage);
+      return matches.map(({ id, confidence }) => (confidence === undefined ? id : { id, confidence }));
+    },
+    { ledger: true },
+  );
+  const matches = stored.map((match): Match => (typeof match === 'string' ? { id: match } : match));
+
+  // The step may have run on another node, so this replica may not have the memories yet.
+  if (store.catchUp !== undefined && matches.some(({ id }) => store.read(id) === null)) {
+    await ctx.busy(store.catchUp(ctx.signal));
+  }
+  const found = matches.flatMap(({ id, confidence }) => {
+    const record = store.read(id);
+    return record === null ? [] : { ...record, confidence: confidence ?? record.confidence };
+  });
+  return request.tags === undefined ? found : found.map((record) => withValuesFrom(found, record));
 }
 
 /**

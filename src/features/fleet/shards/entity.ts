@@ -7,7 +7,7 @@ import { type Contract, defineContract, type StandardSchema, Type } from '../../
 import { FLOW_ACTOR } from '../engine/core/index.ts';
 import { agent, NonRetryableError } from '../engine/index.ts';
 import { decodeValue } from '../engine/storage/values.ts';
-import { shardProbes } from './probe.ts';
+import { fleetServices } from '../calls/handler-services.ts';
 import type { ShardProbe } from '../types.ts';
 import type { Entity, EntityContext, EntityData, EntitySchema, EntitySnapshot } from './entity-types.ts';
 
@@ -166,7 +166,7 @@ export function entity(name: string, schema: EntitySchema): Entity {
       const { replaced, ...acquired } = grant;
       if (replaced !== undefined && (await isStillOpen(ctx, replaced))) return send('release').then(() => null);
       // This is no step, because a retry has to read it again.
-      const { evicted } = await ctx.busy(readState(shardProbes.get(ctx.runtime), id));
+      const { evicted } = await ctx.busy(readState(fleetServices(ctx)?.shards, id));
       if (evicted.includes(terms.holder) && !ctx.signal.aborted) throw leaseLost(id);
 
       // After a failure the lease stays, because the handler's retry continues under it.
@@ -182,7 +182,7 @@ async function isInForce(lease: Lease | null, now: number, isOpen: (message: str
 }
 
 function isStillOpen(ctx: EntityContext, message: string): Promise<boolean> {
-  return ctx.step('lease holder', async () => (await shardProbes.get(ctx.runtime)?.isOpen(message)) ?? false);
+  return ctx.step('lease holder', async () => (await fleetServices(ctx)?.shards?.isOpen(message)) ?? false);
 }
 
 /** The address of an agent ends with its actor and its name, after the address of its partition's host. */

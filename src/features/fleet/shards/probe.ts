@@ -2,11 +2,8 @@
 import { canonicalJson } from '../../../core/kernel/index.ts';
 import type { FlowClient } from '../engine/client/client.ts';
 import { stateOwner, statePrefix } from '../engine/core/index.ts';
-import type { AgentContext, MessagePhase } from '../engine/index.ts';
+import type { MessagePhase } from '../engine/index.ts';
 import type { ShardProbe } from '../types.ts';
-
-/** The probe of the fleet in which an agent runs. */
-export const shardProbes: WeakMap<AgentContext['runtime'], ShardProbe> = new WeakMap();
 
 export function isOpenMessage({ state }: { readonly state: MessagePhase }): boolean {
   return state !== 'completed' && state !== 'failed' && state !== 'cancelled';

@@ -10,16 +10,8 @@ export type InvokeHandler = (payload: AgentPayload, io: RunIo, flow?: FlowServic
 
 /** Sets `ctx.instance`. An outer wrapper overrides an inner one. */
 export function withInstance(run: Agent['run'], instance: ShardInstance): InvokeHandler {
-  const extend =
-    (others: FlowServices['extendContext']): NonNullable<FlowServices['extendContext']> =>
-    (...args) => {
-      const added = { instance, ...others?.(...args) };
-      return added;
-    };
   return (payload, io, flow) =>
-    flow === undefined
-      ? run(payload, { ...io, extendContext: extend(io.extendContext) })
-      : run(payload, io, { ...flow, extendContext: extend(flow.extendContext) });
+    flow === undefined ? run(payload, { instance, ...io }) : run(payload, io, { instance, ...flow });
 }
 
 interface Opened {

@@ -4,7 +4,7 @@
  */
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import type { AgentContext } from '../../fleet/engine/definition/context.ts';
-import { hasMarker } from '../../fleet/engine/execution/run-hooks.ts';
+import { hasMarker } from '../../fleet/engine/execution/run-log.ts';
 import type { DurableContext } from '../durable-calls.ts';
 
 export interface StepQuery {

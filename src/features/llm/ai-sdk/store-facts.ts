@@ -1,8 +1,8 @@
 /** Connects an extraction to the memory of a handler, for `learnFacts` and for chats. */
 import type { memory } from '../../../core/contracts/index.ts';
 import type { AgentContext, Step } from '../../fleet/engine/definition/context.ts';
-import { userMemoryHooks } from '../../fleet/engine/operations/user-memory-hooks.ts';
 import type { ExtractedFacts, KnownFact } from '../../../shared/llm/extract-facts.ts';
+import { userMemory } from '../../fleet/engine/execution/context-services.ts';
 
 /** Describes a memory that was recalled for a user. A common one gets no id, so the model cannot name it. */
 export function knownToUser({ id, scope, text, subject, relation, object }: memory.EngramRecord): KnownFact {
@@ -12,14 +12,14 @@ export function knownToUser({ id, scope, text, subject, relation, object }: memo
 
 /** Erases what the message's user has asked to forget, learns the new facts, and returns those. */
 export async function storeFacts(
-  ctx: Pick<AgentContext, 'message' | 'step' | 'learn'>,
+  ctx: Pick<AgentContext, 'message' | 'runtime' | 'step' | 'learn'>,
   { facts, forget }: ExtractedFacts,
 ): Promise<readonly memory.LearnRequest[]> {
-  const hooks = userMemoryHooks.get(ctx.message);
+  const own = userMemory(ctx);
   let learned = facts;
-  if (forget !== null && hooks !== undefined) {
+  if (forget !== null && own !== undefined) {
     // The step stores the facts, because a replay cannot compare them with the erased memories again.
-    const erase = (step: Step): Promise<typeof facts> => hooks.forget(forget, step).then(() => facts);
+    const erase = (step: Step): Promise<typeof facts> => own.forget(forget, step).then(() => facts);
     learned = await ctx.step('forget', erase, { ledger: true, maxAttempts: 5 });
   }
   for (const fact of learned) ctx.learn(fact);

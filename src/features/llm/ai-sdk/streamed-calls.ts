@@ -4,15 +4,14 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { errorMessage } from '../../../core/kernel/index.ts';
-import { beforeReturn } from '../../fleet/engine/execution/run-hooks.ts';
 import { NonRetryableError } from '../../fleet/engine/open.ts';
 import { runningStep } from '../../fleet/engine/operations/step-runner.ts';
 import type { DurableContext } from '../durable-calls.ts';
+import { runServices } from '../../fleet/engine/execution/context-services.ts';
+import { runState } from '../run-state.ts';
 
 /** A message that had passed a streamed call before this marker existed continues as it began. */
 const PATCH = 'skein: streams need an answer';
-
-const byRun = new WeakMap<object, StreamedCalls>();
 
 /** The streamed calls of one run of a handler. */
 export class StreamedCalls {
@@ -24,15 +23,15 @@ export class StreamedCalls {
 
   /** Undefined inside a step, which a replay skips. */
   static of(ctx: DurableContext): StreamedCalls | undefined {
-    return runningStep() === undefined ? (byRun.get(ctx.message) ?? new StreamedCalls(ctx)) : undefined;
+    return runningStep() === undefined ? (runState(ctx).streamedCalls ??= new StreamedCalls(ctx)) : undefined;
   }
 
   private constructor(ctx: DurableContext) {
     this.#ctx = ctx;
-    byRun.set(ctx.message, this);
-    beforeReturn.set(ctx.message, () =>
-      this.unused.size + this.#open.size > 0 || this.#failure !== undefined ? this.#finish() : undefined,
-    );
+    const services = runServices(ctx);
+    if (services === undefined) return;
+    services.beforeReturn = (): Promise<void> | undefined =>
+      this.unused.size + this.#open.size > 0 || this.#failure !== undefined ? this.#finish() : undefined;
   }
 
   /**

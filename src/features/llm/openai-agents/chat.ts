@@ -13,7 +13,7 @@ import { HISTORY, userItem } from './chat-history.ts';
 import { anSdkAgent, type AnyAgent, durableRun, type DurableRunOptions, RUN_RULES } from './durable-run.ts';
 import { guardrailMayBlock, withoutText, writeHeldText } from './held-text.ts';
 import { sdk } from './sdk.ts';
-import { allowMissingTools } from './tool-names.ts';
+import { contextState } from '../run-state.ts';
 
 /** The options of `chatAgent`, besides its limits. */
 export interface AgentChatOptions extends DurableRunOptions, ChatOptions<AgentInputItem, string | Model> {
@@ -43,7 +43,7 @@ export function chatAgent(name: string, agent: PerTurn<AnyAgent>, options: Agent
     userItem,
     async answer({ history, message, ctx, options: { clientTools = [], ...own }, hooks: givenHooks, client }) {
       const given = typeof agent === 'function' ? await prepareTurn(ctx, own.modelStep, () => agent(message, ctx)) : agent;
-      if (typeof agent === 'function') allowMissingTools(ctx);
+      if (typeof agent === 'function') contextState(ctx).hasVaryingTools = true;
       for (const tool of clientTools) client?.names.add(tool);
       const hooks = client === undefined ? givenHooks : withClientTools(givenHooks, client);
       // A turn that began under an earlier version has already written its text.

@@ -3,13 +3,14 @@ import type { AgentInputItem, NonStreamRunOptions, RunConfig, RunResult, Streame
 import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule } from '../../../core/kernel/index.ts';
 import { asFinal } from '../../fleet/engine/failures.ts';
 import { runningStep } from '../../fleet/engine/operations/step-runner.ts';
-import { TURN_HOOKS, turnMessages, withHooksOf } from '../chat/turn-hooks.ts';
+import { TURN_HOOKS, withHooksOf } from '../chat/turn-hooks.ts';
 import { DURABLE_RULES, type DurableContext, type DurableOptions } from '../durable-calls.ts';
 import { guardrailMayBlock, withoutText, writeHeldText } from './held-text.ts';
 import type { OnEvent, RunOptions } from './nested-runs.ts';
 import { durableRunner } from './run-agent.ts';
 import type { AnyAgent } from './scope.ts';
 import { sdk } from './sdk.ts';
+import { runState } from '../run-state.ts';
 
 export type { AnyAgent };
 
@@ -118,7 +119,7 @@ function splitOptions({ runner: _runner, ...options }: DurableRunOptions): {
 
 /** A run that a chat's tool starts also streams to the chat's user, who must not see text that a guardrail may still block. */
 function mustHoldText(ctx: DurableContext, agent: AnyAgent, options: DurableRunOptions): boolean {
-  const isInChatTurn = turnMessages.has(ctx?.message);
+  const isInChatTurn = ctx != null && runState(ctx).isChatTurn === true;
   const isMainRunOfTurn = TURN_HOOKS in options;
   const streamsToChat = isInChatTurn && !isMainRunOfTurn && runningStep() === undefined && options.stream !== false;
   // A turn that began before this patch has already written the text, and must replay that way.

@@ -7,16 +7,7 @@ import { retryOutage } from '../run-setup.ts';
 import { reachableAgents } from './agents.ts';
 import type { AnyAgent, RunScope } from './scope.ts';
 import { isAgentTool } from './tools.ts';
-
-/** By handler context: the tools of its runs so far. A run that starts at `lastAgent` may no longer reach all of them. */
-const toolNames = new WeakMap<object, Set<string>>();
-
-const varyingTools = new WeakSet<object>();
-
-/** Turns the refusal into a warning for a handler whose agent is made for each message, and so may lack a tool that others have. */
-export function allowMissingTools(ctx: object): void {
-  varyingTools.add(ctx);
-}
+import { contextState } from '../run-state.ts';
 
 /** The SDK does not reveal the agent behind `asTool`, so a name is refused only once all such agents have started. */
 export class ToolNameCheck {
@@ -26,8 +17,8 @@ export class ToolNameCheck {
 
   /** Call with the first agent of the run, and of each sub-agent's run. `toolName` is the tool that has started the latter. */
   async add({ ctx, options }: RunScope, first: AnyAgent, runContext: RunContext, toolName?: string): Promise<void> {
-    const names = toolNames.get(ctx) ?? new Set<string>();
-    toolNames.set(ctx, names);
+    const state = contextState(ctx);
+    const { toolNames: names } = state;
     if (toolName !== undefined) this.#agentTools.set(toolName, true);
     for (const agent of reachableAgents(first)) {
       this.#agents.add(agent);
@@ -49,7 +40,7 @@ export class ToolNameCheck {
     if (unknown === undefined) return;
     const known = [...names].join(', ') || 'none';
     const problem = `durableRun: "toolSteps" names the unknown tool ${unknown}; the tools are: ${known}`;
-    if (!varyingTools.has(ctx)) throw asFinal(new InvalidOptionError(problem));
+    if (state.hasVaryingTools !== true) throw asFinal(new InvalidOptionError(problem));
     warnOnce(problem);
   }
 }

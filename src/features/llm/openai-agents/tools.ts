@@ -11,7 +11,7 @@ import type {
 } from '@openai/agents';
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import { asFinal } from '../../fleet/engine/failures.ts';
-import { hasMarker } from '../../fleet/engine/execution/run-hooks.ts';
+import { hasMarker } from '../../fleet/engine/execution/run-log.ts';
 import { type Decision, operationsAhead } from '../../fleet/engine/execution/run-log.ts';
 import { hasRefusedOperation, runningStep } from '../../fleet/engine/operations/step-runner.ts';
 import type { DurableCalls, ToolCall } from '../durable-calls.ts';

@@ -37,6 +37,8 @@ import {
 import { findAmbiguity, isSystemAgent, offerersByType } from '../core/plan.ts';
 import type { StepLink } from './execution-types.ts';
 import { type FlowPort, readAll } from '../port.ts';
+import { Closers } from './closers.ts';
+import type { HandlerServices } from './context-services.ts';
 import { createAgentRuntime } from './run-handler.ts';
 import type { FlowServices, RunIo, SuspendedRun } from './run-services.ts';
 import { LetterUpkeep } from '../storage/letter-upkeep.ts';
@@ -74,20 +76,15 @@ interface Batch {
 
 interface Hooks extends Pick<
   FlowServices,
-  'holds' | 'findRecipient' | 'readThreads' | 'extendContext' | 'replayRules' | 'parseStoredInputs' | 'transactionOwner'
+  'holds' | 'findRecipient' | 'readThreads' | 'replayRules' | 'parseStoredInputs' | 'transactionOwner'
 > {
+  readonly services: HandlerServices | undefined;
   /** The budget of the whole flow. */
   readonly budget: Budget | undefined;
   readonly blobsFor: UserBlobs['storeFor'];
   readonly confirmReservation?: ((agent: FlowAgent, ceiling?: Spend) => Promise<boolean>) | undefined;
   /** In a cluster: whether this node still holds the partition's lease. */
   readonly isHeld?: (() => boolean) | undefined;
-  /** In a cluster: whether every node can read the progress of dead letters that was moved out of memory. */
-  readonly mayOffload?: (() => boolean) | undefined;
-  /** In a cluster: whether every node can read a step's result that refers to an earlier one. */
-  readonly mayShareValues?: (() => boolean) | undefined;
-  readonly hasToolKeys: FlowServices['hasToolKeys'];
-  readonly hasWorkIds: FlowServices['hasWorkIds'];
   /**
    * In a cluster: runs a handler whose message is suspected of crashing the process. It holds a node-wide lock, so that only one
    * suspect runs at a time and a crash can be attributed.
@@ -130,7 +127,7 @@ export class FlowActivities {
   readonly #listeners = new HighChurnMap<string, Listener>();
   /** The keys of the running items that were cancelled. */
   readonly #cancelled = new Set<string>();
-  readonly #closers: (() => Promise<void>)[] = [];
+  readonly #closers = new Closers();
   /** By item key, oldest first: suspended handlers that stay in memory because their long step log would be slow to replay. */
   readonly #suspendedInMemory = new Map<string, { readonly handler: SuspendedRun; readonly listener: Listener }>();
   /**
@@ -163,9 +160,6 @@ export class FlowActivities {
       // Only the port of a simulation has no `traceSource`, and only a fleet has an agent that offers `TOOL_TYPE`.
       isSimulated: port.traceSource === undefined,
       hasEncrypted,
-      mayShareValues: hooks.mayShareValues ?? (() => true),
-      hasToolKeys: hooks.hasToolKeys,
-      hasWorkIds: hooks.hasWorkIds,
       isFleet: offered.has(TOOL_TYPE),
       holds: hooks.holds,
       findRecipient: hooks.findRecipient,
@@ -177,7 +171,6 @@ export class FlowActivities {
       parseStoredInputs: hooks.parseStoredInputs,
       transactionOwner: hooks.transactionOwner,
       readThreads: hooks.readThreads,
-      extendContext: hooks.extendContext,
       readState: async (owner) => (await readAll(port, STATE_TABLE, statePrefix(owner))).map(({ value }) => value),
       findUncallable: (contract) =>
         findAmbiguity(contract.type, offerers.get(contract.type)) ?? findUncallable(contract, offered.get(contract.type)),
@@ -186,12 +179,12 @@ export class FlowActivities {
 
     this.#port = port;
     this.#writers = new StreamWriters(port, (key, write, chars, onSend) => this.#send({ key, run: 0, ...write }, chars, onSend));
-    this.#letters = new LetterUpkeep(port, (request) => this.#send({ key: '', run: 0, ...request }, 0), hooks.mayOffload);
+    this.#letters = new LetterUpkeep(port, (request) => this.#send({ key: '', run: 0, ...request }, 0));
     this.#blobsFor = hooks.blobsFor;
     this.#isolate = hooks.isolate;
     this.#isHeld = hooks.isHeld;
     this.table = Object.fromEntries(
-      agents.map((agent) => [`flow.${agent.plan.name}`, this.#createActivity(agent, services(agent.plan), hooks.budget)]),
+      agents.map((agent) => [`flow.${agent.plan.name}`, this.#createActivity(agent, services(agent.plan), hooks)]),
     );
   }
 
@@ -240,15 +233,15 @@ export class FlowActivities {
   }
 
   async release(): Promise<void> {
-    await Promise.allSettled(this.#closers.splice(0).map(async (close) => await close()));
+    await this.#closers.close();
   }
 
   /**
    * Returns the activity for one agent. It checks that the run may start, connects the handler to its step log, and calls the
    * handler.
    */
-  #createActivity({ plan, run }: PlannedAgent, services: SharedServices, budget: Budget | undefined): FlowActivity {
-    const runtime = createAgentRuntime(plan, (close) => void this.#closers.push(close), budget);
+  #createActivity({ plan, run }: PlannedAgent, services: SharedServices, hooks: Hooks): FlowActivity {
+    const runtime = createAgentRuntime(plan, { fleet: hooks.services, closers: this.#closers }, hooks.budget);
     const activity: FlowActivity = async (payload, io) => {
       const key = `${plan.name}/${payload.message.id}`;
       // The host restarts an interrupted activity by itself, but only the actor may decide to call the handler again. So report a

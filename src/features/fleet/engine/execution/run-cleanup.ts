@@ -2,12 +2,10 @@
 import { errorMessage } from '../../../../core/kernel/index.ts';
 import type { AgentRuntime } from '../definition/context.ts';
 import type { RunEnvironment } from './run-environment.ts';
+import { agentServices } from './context-services.ts';
 
 /** How long the run waits for each function, and how long the functions wait for steps that ignore their abort signal. */
 const WAIT_MS = 5_000;
-
-/** By agent: the clean-ups that have not finished, which closing the flow runs and awaits. */
-const unfinished = new WeakMap<AgentRuntime, Set<RunCleanup>>();
 
 export class RunCleanup {
   readonly #functions: (() => unknown)[] = [];
@@ -15,6 +13,8 @@ export class RunCleanup {
   readonly #environment: RunEnvironment;
   readonly #hasRunningSteps: () => boolean;
   #graceTimer: NodeJS.Timeout | undefined;
+  /** Set while functions are pending, which closing the fleet runs and awaits. */
+  #forget: (() => void) | undefined;
   /** Set once the functions have started. */
   #done: Promise<void> | null = null;
 
@@ -22,11 +22,6 @@ export class RunCleanup {
     this.#runtime = runtime;
     this.#environment = environment;
     this.#hasRunningSteps = hasRunningSteps;
-    if (!unfinished.has(runtime)) {
-      const all = new Set<RunCleanup>();
-      unfinished.set(runtime, all);
-      runtime.onClose(async () => void (await Promise.all([...all].map((cleanup) => cleanup.#run()))));
-    }
     // A handler that ignores its abort signal may never end.
     environment.io.signal.addEventListener('abort', this.#onAbort, { once: true });
   }
@@ -34,7 +29,7 @@ export class RunCleanup {
   /** A function that is added after the end, by a handler that was still opening its resource, runs at once. */
   add(cleanup: () => unknown, hasEnded: boolean): void {
     this.#functions.push(cleanup);
-    unfinished.get(this.#runtime)!.add(this);
+    this.#forget ??= agentServices({ runtime: this.#runtime }).closers.add(() => this.#run());
     if (hasEnded || this.#done !== null) void this.#run();
     else if (this.#environment.io.signal.aborted) this.#onAbort();
   }
@@ -52,7 +47,8 @@ export class RunCleanup {
     this.#environment.io.signal.removeEventListener('abort', this.#onAbort);
     return (this.#done = (this.#done ?? Promise.resolve()).then(async () => {
       while (this.#functions.length > 0) await this.#call(this.#functions.pop()!);
-      unfinished.get(this.#runtime)!.delete(this);
+      this.#forget?.();
+      this.#forget = undefined;
     }));
   }
 

@@ -50,12 +50,19 @@ import { asFinal, isFinal, showsOutage, storedError } from '../failures.ts';
 import { currentBranch } from '../inference.ts';
 import { bindToItem, type MapItem, placeInTool } from '../operations/map-items.ts';
 import { MessageOperations } from '../operations/message-operations.ts';
-import { type Meter, meters } from '../operations/meter.ts';
+import type { Meter } from '../operations/meter.ts';
 import { offlineLink } from '../testing/offline.ts';
 import { deterministicHex, Operations, splitIntoParts } from '../operations/operations.ts';
 import { acceptPayload, staysInline, storePayload } from '../storage/payloads.ts';
-import { beforeReturn, inputPreparers } from './run-hooks.ts';
-import { contextItems, executions } from './run-log.ts';
+import { Closers } from './closers.ts';
+import {
+  AGENT_SERVICES,
+  type AgentServices,
+  agentServices,
+  attachRunServices,
+  type RunServices,
+  type ServedRuntime,
+} from './context-services.ts';
 import { Publisher } from '../streams/publisher.ts';
 import { trackWrappedCalls } from '../operations/race.ts';
 import { ReplayCheck } from './replay-check.ts';
@@ -74,7 +81,6 @@ import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
 import { describeLeftovers, guardMethod } from './unawaited.ts';
 import { decodeValue, encodeValue } from '../storage/values.ts';
 import { hasThreads } from '../core/threads.ts';
-import { runThreads } from '../storage/thread-queries.ts';
 import { CausedWork, type WorkContract, workKey } from './work-ids.ts';
 
 /** How many step names of a run are listed in the ledger. */
@@ -95,28 +101,29 @@ interface Definition {
 
 /** Runs a handler, or continues one that is suspended in memory. Rejects with an `ActivityError`. */
 export async function runHandler(agent: Definition, payload: AgentPayload, io: RunIo, flow?: FlowServices): Promise<RunOutcome> {
-  const closers: (() => Promise<void>)[] = [];
+  let closers: Closers | undefined;
   try {
-    const runtime = flow?.runtime ?? createAgentRuntime(agent.plan, (close) => void closers.push(close));
+    const runtime = flow?.runtime ?? createAgentRuntime(agent.plan, { fleet: io.services, closers: (closers = new Closers()) });
     return await (flow?.suspended?.resume(payload, io, flow) ?? new HandlerRun(agent, payload, io, flow).run(runtime));
   } catch (error) {
     throw toActivityError({ is: 'threw', error });
   } finally {
-    if (closers.length > 0) await Promise.allSettled(closers.map(async (close) => await close()));
+    if (closers !== undefined) await closers.close();
   }
 }
 
 export function createAgentRuntime(
   { name, says, offers = [], budget, perKey, maxCostUsd }: FlowAgent,
-  onClose: AgentRuntime['onClose'],
+  services: AgentServices,
   flowBudget?: Budget,
-): AgentRuntime {
+): ServedRuntime {
   return {
     name,
     outputs: says,
     offers,
     hasDollarBudget: (maxCostUsd ?? budget?.usd ?? perKey?.budget?.usd ?? flowBudget?.usd) !== undefined,
-    onClose,
+    onClose: (close) => void services.closers.add(close),
+    [AGENT_SERVICES]: services,
   };
 }
 
@@ -202,7 +209,6 @@ class HandlerRun implements SuspendedRun {
     const execution: Execution = new Execution(this.#link, io.signal, {
       handler: agent.handler,
       canSuspend,
-      hasToolKeys: flow?.hasToolKeys() === true,
       isNamed: payload.named === true,
       idempotencyKey,
       pause,
@@ -246,12 +252,20 @@ class HandlerRun implements SuspendedRun {
 
     const isReplayOnly = compensating === true || io.isCheck === true;
     const cancelled = isReplayOnly ? new AbortController() : null;
-    const ctx = this.#context(data, state, runtime, cancelled?.signal);
+    const services: RunServices = {
+      execution: this.#execution,
+      meter: this.#plan.isMetered === true ? this.#meter() : undefined,
+      threads:
+        flow !== undefined && hasThreads(this.#plan)
+          ? { read: flow.readThreads, flush: () => this.#publisher.flush() }
+          : undefined,
+    };
+    const ctx = this.#context(data, state, runtime, services, cancelled?.signal);
     const callHandler = (): unknown => this.#agent.handler(data as never, ctx as never);
-    const prepare = inputPreparers.get(ctx.message);
+    const prepare = agentServices(ctx).fleet?.prepareInput(ctx);
     const handler = prepare === undefined ? callHandler : (): unknown => prepare().then(callHandler);
     if (cancelled !== null) return this.#finish(await this.#execution.run(() => this.#compensate(handler, cancelled)));
-    return this.#finish(await this.#execution.run(handler, () => beforeReturn.get(ctx.message)?.()));
+    return this.#finish(await this.#execution.run(handler, () => services.beforeReturn?.()));
   }
 
   /**
@@ -357,7 +371,13 @@ class HandlerRun implements SuspendedRun {
   }
 
   /** Builds the handler's context. `cancelled` replaces its abort signal while the handler is only replayed. */
-  #context(data: Json, state: unknown, runtime: AgentRuntime, cancelled: AbortSignal | undefined): AgentContext {
+  #context(
+    data: Json,
+    state: unknown,
+    runtime: AgentRuntime,
+    services: RunServices,
+    cancelled: AbortSignal | undefined,
+  ): AgentContext {
     const operations = this.#operations;
     const { message, now, attempt } = this.#payload;
     const { io, flow } = this.#environment;
@@ -457,10 +477,11 @@ class HandlerRun implements SuspendedRun {
       idempotencyKey: this.#idempotencyKey,
       runtime,
     } as Omit<AgentContext, 'signal'>;
+    attachRunServices(fields.message, services);
 
     const itemContext = (item: MapItem): AgentContext => {
       const ctx = this.#completeContext({ ...bindToItem(fields, item), idempotencyKey: this.#itemKey(item) }, signal);
-      contextItems.set(ctx, item);
+      (services.items ??= new WeakMap()).set(ctx, item);
       return ctx;
     };
     return this.#completeContext({ ...fields }, signal);
@@ -480,17 +501,11 @@ class HandlerRun implements SuspendedRun {
     const { io, flow } = this.#environment;
     const ctx: AgentContext = withSignal(fields, signal);
     this.#replayCheck.observer?.onContext(ctx);
-    if (flow !== undefined && hasThreads(this.#plan)) {
-      runThreads.set(ctx.message, { read: flow.readThreads, flush: () => this.#publisher.flush() });
-    }
-    executions.set(ctx.message, this.#execution);
-    // `meters` is where a metered agent's handler looks up its `Meter`, by its context.
-    if (this.#plan.isMetered === true) meters.set(ctx, this.#meter());
+    const { instance } = flow ?? io;
+    if (instance !== undefined) Object.assign(ctx, { instance });
 
-    const extend = flow?.extendContext ?? io.extendContext;
-    if (extend === undefined) return ctx;
-    const added = extend(ctx, this.#plan, (task) => void this.#beforeCommit.push(task));
-    trackWrappedCalls(this.#execution, Object.assign(ctx, added));
+    const added = agentServices(ctx).fleet?.methods(ctx, this.#plan, (task) => void this.#beforeCommit.push(task));
+    if (added !== undefined) trackWrappedCalls(this.#execution, Object.assign(ctx, added));
     return ctx;
   }
 
@@ -519,7 +534,7 @@ class HandlerRun implements SuspendedRun {
     const declared = says.find(({ type }) => type === contract.type);
     if (declared === undefined) throw new InvalidDataError(findUndeclared(this.#plan, contract.type)!);
     const accepted = acceptPayload(data, `the ${contract.type} emitted by ${name}`, declared);
-    const isChosen = contract.workId !== undefined && this.#environment.flow?.hasWorkIds() === true;
+    const isChosen = contract.workId !== undefined && this.#environment.flow !== undefined;
     const workId = isChosen ? contract.workId : this.#causedWork?.next('emit', declared, [accepted])[0];
     this.#emitted.push({
       contract: declared,
@@ -537,8 +552,6 @@ class HandlerRun implements SuspendedRun {
     return {
       isReal: this.#environment.flow?.isSimulated === false,
       reservation: async () => (await this.#environment.flow?.reservationOf(this.#payload.message.id)) ?? null,
-      storedOperations: () =>
-        [...this.#execution.log.operations].toSorted(([a], [b]) => a - b).map(([, operation]) => operation.name),
       checkpoint: async (value, spend, notes, details = {}) => {
         const { blobs, flow } = this.#environment;
         const encoded = encodeValue(value, this.#stateName);

@@ -2,8 +2,7 @@
 import { canonicalJson, type Json, sha256Hex } from '../../../../core/kernel/index.ts';
 import type { AgentContext, Authorization, AuthorizeOptions } from '../definition/context.ts';
 import type { LoggedOperation } from '../core/index.ts';
-import type { Execution } from './execution.ts';
-import type { MapItem } from '../operations/map-items.ts';
+import { contextItem, runServices } from './context-services.ts';
 import { isUnordered } from './operation-order.ts';
 
 /** The key of further options of `ctx.authorize`. It is a symbol, because they are not public. */
@@ -17,14 +16,6 @@ export interface DecisionOptions extends AuthorizeOptions {
 /** With `DECISION`, a call that has passed the policy gate has the input that its approver saw. */
 export type Decision = Authorization & { readonly approved?: { readonly input: Json } };
 
-/** By the `ctx.message` of a run. */
-export const executions: WeakMap<object, Execution> = new WeakMap();
-/** By the context of an item of `ctx.map`. */
-export const contextItems: WeakMap<object, MapItem> = new WeakMap();
-
-/** Whether this process has loaded an LLM adapter. Any handler may then write a step log that release 0.4.0 cannot replay. */
-export const adapters: { isLoaded: boolean } = { isLoaded: false };
-
 type Context = Pick<AgentContext, 'message'>;
 
 /** The name of an authorization that its data identifies. The hash tells parallel calls of one tool apart. */
@@ -32,11 +23,16 @@ export function authorizationName(tool: string, data: Json): string {
   return `authorize ${tool} ${sha256Hex(canonicalJson(data)).slice(0, 8)}`;
 }
 
+/** Whether `ctx.patched` has stored the marker. Asking `ctx.patched` could store a new one. */
+export function hasMarker(ctx: Context, name: string): boolean {
+  return runServices(ctx)?.execution.log.patches.has(name) === true;
+}
+
 /** The stored operations of a context that this run has not reached yet, in their order. A void one has to start again. */
 export function operationsAhead(ctx: Context, includesVoid = false): LoggedOperation[] {
-  const execution = executions.get(ctx.message);
+  const execution = runServices(ctx)?.execution;
   if (execution?.isBehindLog !== true) return [];
-  const path = contextItems.get(ctx)?.path;
+  const path = contextItem(ctx)?.path;
   return [...execution.log.operations.values()]
     .filter((logged) => !execution.started.has(logged.at) && (includesVoid || logged.state !== 'void') && !isUnordered(logged))
     .filter(({ item }) => item?.path === path)

@@ -5,7 +5,7 @@
 import type { Json, HighChurnMap } from '../../../../core/kernel/index.ts';
 import type { Contract } from '../../../../core/protocol/index.ts';
 import type { Blobs } from '../../../../runtime/embedded/index.ts';
-import type { AgentContext, AgentRuntime } from '../definition/context.ts';
+import type { AgentRuntime } from '../definition/context.ts';
 import type { AgentPayload, FlowAgent, Reservation, RunOutcome, Spend, StatePart } from '../core/index.ts';
 import type { ReservationState } from '../core/limits/accounting.ts';
 import type { StepLink } from './execution-types.ts';
@@ -14,6 +14,7 @@ import type { TransactionOwner } from '../transactions/transaction-table.ts';
 import type { ReplayRules } from './replay-check.ts';
 import type { RunTrace } from '../inspection/tracing.ts';
 import type { ReadThreads } from '../storage/thread-queries.ts';
+import type { HandlerServices } from './context-services.ts';
 
 export interface RunIo {
   readonly idempotencyKey: string;
@@ -28,8 +29,10 @@ export interface RunIo {
   readonly dry?: boolean;
   /** Without a host: whether the run only checks that the handler still matches the stored steps of an open message. */
   readonly isCheck?: boolean;
-  /** Without a host: replaces `FlowServices.extendContext`. */
-  readonly extendContext?: FlowServices['extendContext'];
+  /** Without a host: the services of the agent's fleet. */
+  readonly services?: HandlerServices | undefined;
+  /** Without a host: `FlowServices.instance`. */
+  readonly instance?: object;
   readonly systemOutputs?: readonly Contract[];
   /** Without a host: the flow's option `strictReplay`. */
   readonly strictReplay?: boolean | undefined;
@@ -57,12 +60,6 @@ export interface FlowServices {
   readonly isFleet: boolean;
   /** Whether any contract of the flow has encrypted fields. */
   readonly hasEncrypted: boolean;
-  /** Whether a step's result may refer to a value that an earlier step stored. */
-  readonly mayShareValues: () => boolean;
-  /** Whether new work may get a work id. */
-  readonly hasWorkIds: () => boolean;
-  /** Whether every node that may continue a message derives the keys of its tool calls from their input. */
-  readonly hasToolKeys: () => boolean;
   readonly replayRules: ReplayRules;
   readonly parseStoredInputs: boolean | undefined;
   readonly transactionOwner: TransactionOwner;
@@ -94,13 +91,8 @@ export interface FlowServices {
   readonly findBarred: (signal: string, data: Json) => string[];
   /** If a contract names a user: the own id of the message that a signal of `sender` to `id` is for, or null. */
   readonly findRecipient: ((id: string, sender: string | undefined) => Promise<string | null>) | undefined;
-  /**
-   * Returns further members for the context. Tasks given to `beforeCommit` run after the handler has returned, and its completion
-   * waits for them. A replay skips them.
-   */
-  readonly extendContext:
-    | ((ctx: AgentContext, agent: FlowAgent, beforeCommit: (task: () => Promise<void>) => void) => Partial<AgentContext>)
-    | undefined;
+  /** The `ctx.instance` of a shard. */
+  readonly instance?: object;
 }
 
 /** A suspended handler that has stayed in memory. */

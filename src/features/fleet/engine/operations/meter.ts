@@ -11,8 +11,6 @@ export interface Meter {
   readonly isReal: boolean;
   /** The amount that the running step has reserved from its budget, or null if no budget in dollars covers the agent. */
   reservation(): Promise<Reservation | null>;
-  /** The names of the operations that the message has stored, in order. A handler uses them to end the work of earlier code. */
-  storedOperations(): readonly string[];
   /**
    * Commits the state of the ordering key, an amount spent and ledger entries, immediately and in one transaction, even while the
    * message is being cancelled. A later attempt starts with this state, so only code inside steps may depend on it. Rejects if
@@ -36,9 +34,6 @@ export interface NodeUpkeep {
   readState(key: string): Promise<unknown>;
   send(contract: Contract, data: unknown, idempotencyKey: string): Promise<unknown>;
 }
-
-/** The `Meter` of a run, by its handler's context object. */
-export const meters: WeakMap<object, Meter> = new WeakMap();
 
 /**
  * Marks an agent as metered. An exhausted budget then does not pause the whole agent. Only its steps with the option `reserve`

@@ -1,12 +1,9 @@
 /** What a fleet's memory offers to the extraction of facts, beyond the methods of a handler's context. */
 import type { AgentContext, Step } from '../definition/context.ts';
 
-export interface UserMemoryHooks {
+export interface UserMemory {
   /** Like `ctx.recall`, for the user's own memories. Those that matter most come first. */
-  recall(ctx: Pick<AgentContext, 'step' | 'busy'>): ReturnType<AgentContext['recall']>;
+  recall(ctx: AgentContext): ReturnType<AgentContext['recall']>;
   /** Erases those of the memories that are the user's own, with their history. */
   forget(ids: readonly string[], step: Step): Promise<void>;
 }
-
-/** By the `ctx.message` of a run, if it has an end user. */
-export const userMemoryHooks: WeakMap<object, UserMemoryHooks> = new WeakMap();
