@@ -8,16 +8,16 @@ import { type Agent, agent as defineAgent, NonRetryableError } from './engine/op
 import { callbackMethod } from './calls/callback-url.ts';
 import { flagMethod } from './flags/read.ts';
 import { agentAddress, connectorName, partitionHost } from './names.ts';
-import { fleetMemories, Learn, memoryAgent, memoryMethods } from './memory/context-methods.ts';
+import { Learn, memoryAgent, memoryMethods, userMemory } from './memory/context-methods.ts';
 import { callAgent, callMethods } from './calls/remote-calls.ts';
 import { ClockReport, scheduleAgent } from './schedules/schedules.ts';
 import { schedulableContracts, storedSchedulesAgent } from './schedules/stored-schedules.ts';
 import { prepareApproval } from './calls/order-approvals.ts';
-import { shardProbes } from './shards/probe.ts';
+import type { FleetHandlerServices } from './calls/handler-services.ts';
 import { toolAgent } from './calls/tool-calls.ts';
 import { RefusedOutput } from './topics/refused-output.ts';
 import type { ComposedFleet, FleetDefinition, FleetServices, ShardSupport, SharedFlowOptions } from './types.ts';
-import { agentFleets, meshAgent, meshMethods } from './mesh/handler-methods.ts';
+import { meshAgent, meshMethods } from './mesh/handler-methods.ts';
 import { withWork } from './engine/execution/work-ids.ts';
 
 interface FleetParts extends Omit<
@@ -25,7 +25,6 @@ interface FleetParts extends Omit<
   'compose' | 'open' | 'replay' | 'memoryOptions' | 'hasBudget' | 'hasDollarBudget' | 'expiresOutputs' | 'closeResources'
 > {
   readonly shared: SharedFlowOptions;
-  readonly weighsConfidence: boolean;
 }
 
 /**
@@ -80,7 +79,7 @@ function sinkAgent(parts: FleetParts, hasTopics: boolean): Agent {
 }
 
 export function composeFleet(parts: FleetParts, services: FleetServices): ComposedFleet {
-  const { memory, remote, flags, cluster, mesh, shards: probe, partition = 0 } = services;
+  const { memory, remote, flags, mesh, partition = 0 } = services;
   const { name, agents, inputs, outputs, timetables, policy, shared } = parts;
   const offered = new Set(parts.offers.map(({ type }) => type));
   const [shards] = findShardSupport(agents);
@@ -106,6 +105,22 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
     ...(parts.sources.length > 0 ? [InvalidRecord] : []),
     ...(parts.sinks.length > 0 ? [RefusedOutput] : []),
   ];
+  const handlerServices: FleetHandlerServices = {
+    ...services,
+    name,
+    prepareInput: prepareApproval,
+    userMemory: ({ message, runtime }) => userMemory(memory, message, agentAddress(name, runtime.name)),
+    methods(ctx, agent, beforeCommit) {
+      const address = agentAddress(name, agent.name);
+      return {
+        ...memoryMethods(memory, ctx, address, beforeCommit),
+        ...callMethods(offered, ctx, address),
+        ...meshMethods(ctx, agent.name),
+        callback: callbackMethod(name, ctx),
+        ...flagMethod(parts.flags, flags, ctx, agent),
+      };
+    },
+  };
   return {
     options: {
       ...shared,
@@ -123,21 +138,7 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
       sinks: parts.sinks.map((sink) => connectorName(name, 'sink', sink)),
       // The fleet's own policy applies in addition to the active one.
       ...(policy === undefined ? {} : { restriction: policy }),
-      extendContext(ctx, agent, beforeCommit) {
-        const address = agentAddress(name, agent.name);
-        // A metered agent, such as a coding agent, looks up its memory here to pass it on to the programs that it starts.
-        if (agent.isMetered === true) fleetMemories.set(ctx, { store: memory.of?.(address) ?? memory, fleet: name, cluster });
-        if (mesh !== undefined && !agentFleets.has(ctx.runtime)) agentFleets.set(ctx.runtime, { fleet: name, partition, mesh });
-        if (probe !== undefined && !shardProbes.has(ctx.runtime)) shardProbes.set(ctx.runtime, probe);
-        prepareApproval(ctx, services.approvalSeed);
-        return {
-          ...memoryMethods(memory, ctx, address, beforeCommit, parts.weighsConfidence),
-          ...callMethods(offered, ctx, address),
-          ...meshMethods(ctx, agent.name),
-          callback: callbackMethod(name, ctx),
-          ...flagMethod(parts.flags, flags, ctx, agent),
-        };
-      },
+      services: handlerServices,
     },
   };
 }

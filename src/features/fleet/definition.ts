@@ -137,7 +137,7 @@ export function fleet(options: FleetOptions): FleetDefinition {
     hasBudget: shared.budget !== undefined,
     hasDollarBudget: shared.budget?.usd !== undefined,
     closeResources: onClose && (() => closeResources(owner, onClose)),
-    compose: (services) => composeFleet({ ...parts, shared, weighsConfidence: memory?.weighConfidence !== false }, services),
+    compose: (services) => composeFleet({ ...parts, shared }, services),
     open: async (openOptions = {}) => (await import('./open.ts')).startFleet(definition, openOptions),
     replay: async (openOptions = {}) => (await import('./replay.ts')).replayFleet(definition, openOptions),
   };

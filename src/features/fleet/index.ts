@@ -16,8 +16,9 @@ export { type SecurityOptions, SECURITY_VARIABLES } from './cluster/security/opt
 export { fleet, openFlow } from './definition.ts';
 export { fleetProbes, type Readiness } from './monitoring/health.ts';
 export { clusterVitals, type ConnectorStatus, embeddedVitals, type FleetVitals } from './monitoring/vitals.ts';
-export { aFleetName, partitionDirectory } from './names.ts';
-export { type Caller, fleetMemories } from './memory/context-methods.ts';
+export { aFleetName, agentAddress, partitionDirectory } from './names.ts';
+export { fleetServices } from './calls/handler-services.ts';
+export type { Caller } from './memory/context-methods.ts';
 export { ClockReport } from './schedules/schedules.ts';
 export { consume, type LoggedOutput } from './subscriptions.ts';
 export { compareUnderFaults, type Comparison, generateInputs, type SimulatedInput } from './testing/compare.ts';

@@ -18,7 +18,7 @@ import { FleetMemory, WITHOUT_MODELS } from './memory/fleet-memory.ts';
 import { meshMethods } from './mesh/handler-methods.ts';
 import { callbackMethod } from './calls/callback-url.ts';
 import { agentAddress, stateDirectory } from './names.ts';
-import { Learn, memoryMethods, type RecallStore } from './memory/context-methods.ts';
+import { Learn, memoryMethods, type RecallStore, userMemory } from './memory/context-methods.ts';
 import type { FleetDefinition } from './types.ts';
 
 type ReplayOptions = NonNullable<Parameters<FleetDefinition['replay']>[0]>;
@@ -36,11 +36,11 @@ export async function replayFleet(definition: FleetDefinition, how: ReplayOption
   const { agent: only, ...replayOptions } = how;
   return await withStoredMemory(home, name, (memory) => {
     const { options, internals } = definition.compose({ memory, remote: NO_SHARDS });
-    const { extendContext, systemOutputs = [] } = internals;
+    const { systemOutputs = [] } = internals;
     const agents = options.agents.filter(({ plan }) => !isSystemAgent(plan.name) && plan.name === (only ?? plan.name));
     if (agents.length === 0) throw new InvalidOptionError(`fleet ${name}: replay: there is no agent ${only}`);
     const services = {
-      extendContext,
+      services: internals.services,
       systemOutputs,
       strictReplay: options.strictReplay,
       parseStoredInputs: options.parseStoredInputs,
@@ -55,12 +55,16 @@ export function replayAgents(options: ReplayFlowOptions): Promise<FlowReplayed> 
   return withStoredMemory(home, name, (memory) =>
     replayWith(options, {
       systemOutputs: [Learn],
-      extendContext: (ctx, agent, beforeCommit) => ({
-        ...memoryMethods(memory, ctx, agentAddress(name, agent.name), beforeCommit),
-        ...meshMethods(ctx, agent.name),
-        callback: callbackMethod(name, ctx),
-        ...undeclaredFlagMethod(ctx),
-      }),
+      services: {
+        prepareInput: () => undefined,
+        userMemory: ({ message, runtime }) => userMemory(memory, message, agentAddress(name, runtime.name)),
+        methods: (ctx, agent, beforeCommit) => ({
+          ...memoryMethods(memory, ctx, agentAddress(name, agent.name), beforeCommit),
+          ...meshMethods(ctx, agent.name),
+          callback: callbackMethod(name, ctx),
+          ...undeclaredFlagMethod(ctx),
+        }),
+      },
     }),
   );
 }
@@ -104,10 +108,10 @@ export async function checkFleet(
     memory: { ...NO_MEMORY, of: (address) => emptyMemoryFor(basename(address)) },
     remote: NO_SHARDS,
   });
-  const { extendContext, systemOutputs = [] } = internals;
+  const { systemOutputs = [] } = internals;
   const agents = options.agents.filter(({ plan }) => !isSystemAgent(plan.name));
   const services = {
-    extendContext,
+    services: internals.services,
     systemOutputs,
     strictReplay: options.strictReplay,
     parseStoredInputs: options.parseStoredInputs,

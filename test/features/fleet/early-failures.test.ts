@@ -1,7 +1,7 @@
 // Operations that fail before their handler awaits them. An unhandled rejection would end a program that embeds the fleet.
 import { agent, defineContract, fleet, NonRetryableError, Type } from 'skein/fleet';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { executions } from '../../../src/features/fleet/engine/execution/run-log.ts';
+import { runServices } from '../../../src/features/fleet/engine/execution/context-services.ts';
 import { opened } from './running-fleets.ts';
 
 const [Job, Quote] = ['job', 'quote'].map((name) => defineContract(name, Type.String(), { result: Type.Unknown() }));
@@ -19,7 +19,7 @@ async function open(handler, options) {
 /** Waits until every operation has ended, without subscribing to one. */
 const untilEnded = (ctx) =>
   ctx.step('wait', async () => {
-    const { created } = executions.get(ctx.message);
+    const { created } = runServices(ctx).execution;
     while (created.some(({ state, name }) => state === 'open' && name !== 'wait')) await pause();
     await pause();
   });
@@ -103,7 +103,7 @@ it("warns of a handler's failed operation only if the handler never awaits it", 
 it('parallel ctx.callback waits keep the Promise.all branch ids that stored messages expect', { timeout: 60_000 }, async () => {
   const { app } = await open(async (_, ctx) => {
     await Promise.all([ctx.callback(), ctx.callback()]);
-    return executions.get(ctx.message).created.flatMap(({ kind, branch }) => (kind === 'signal' ? [branch] : []));
+    return runServices(ctx).execution.created.flatMap(({ kind, branch }) => (kind === 'signal' ? [branch] : []));
   });
   expect(await app.call(Job, '')).toEqual(['0', '1']);
 });

@@ -128,16 +128,14 @@ export { notUpgraded, requireUser, userOfInput } from './client/user-addresses.t
 export { type WaitingSend, WaitingSends } from './client/admission.ts';
 export { findOwnMessage, requireOwnMessage, userView } from './client/user-view.ts';
 export type { Input } from './client/input.ts';
-export { beforeReturn, hasMarker, inputPreparers } from './execution/run-hooks.ts';
+export { agentServices, contextItem, type HandlerServices, runServices, userMemory } from './execution/context-services.ts';
 export {
   authorizationName,
-  contextItems,
   type Decision,
   DECISION,
   type DecisionOptions,
-  executions,
+  hasMarker,
   operationsAhead,
-  type adapters,
 } from './execution/run-log.ts';
 export { currentBranch, keepAwaited } from './inference.ts';
 export { findRethrown } from './execution/caught-failures.ts';
@@ -159,7 +157,7 @@ export {
   type pickDeliveryOptions,
   type DELIVERY_NAMES,
 } from './client/send-options.ts';
-export { type Meter, metered, meters, type NodeUpkeep } from './operations/meter.ts';
+export { type Meter, metered, type NodeUpkeep } from './operations/meter.ts';
 export { readState } from './storage/state-text.ts';
 export { CALLBACK_STEP, parseCallbackToken } from './client/callbacks.ts';
 export type { AttributeChanges } from './client/attributes.ts';
@@ -215,7 +213,6 @@ export {
   type RecalledMemories,
   formatDay,
 } from './streams/model-messages.ts';
-export { userMemoryHooks } from './operations/user-memory-hooks.ts';
 export type { EmitOptions } from './client/send-options.ts';
 export type { PostgresClient, PostgresPool } from './transactions/types.ts';
 export { failRunningStep, noteStepInput, reserveInStep, hasRefusedOperation, runningStep } from './operations/step-runner.ts';
@@ -238,7 +235,6 @@ export { type SourceLocation, sourceText, withLocator } from './source-location.
 export type { FlowStatus } from './core/index.ts';
 export {
   joinSlices,
-  runThreads,
   sliceAnswer,
   type ListedThread,
   type ReadThreads,

@@ -72,12 +72,6 @@ const MeshCall: Contract<Request> = defineContract(
  */
 export const gatheredContracts: Map<string, Contract> = new Map();
 
-/** The fleet in which an agent runs, for the handlers of external agents. */
-export const agentFleets: WeakMap<
-  AgentContext['runtime'],
-  { readonly fleet: string; readonly partition: number; readonly mesh: HandlerMesh }
-> = new WeakMap();
-
 const RULES = {
   act: handlerOptionRules(ACT_RULES),
   cascade: handlerOptionRules(CASCADE_RULES),

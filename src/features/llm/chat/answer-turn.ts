@@ -16,7 +16,8 @@ import type { ChatMessage } from './message.ts';
 import { publishRefusal, refusalNote, REFUSED_TEXT } from './refused-turn.ts';
 import { RejectedTrials } from './rejected-trials.ts';
 import { warnIfShared } from './shared-chats.ts';
-import { type TurnHooks, turnMessages } from './turn-hooks.ts';
+import type { TurnHooks } from './turn-hooks.ts';
+import { runState } from '../run-state.ts';
 import { fromItems, type ItemFactory, type Turn, userTag } from './model-view.ts';
 import { questionId, writeEarlier } from './turn-stream.ts';
 
@@ -81,7 +82,7 @@ export async function answerTurn<Item, O extends DurableOptions>(
   stateCtx: AgentContext<Turn<Item>[]>,
 ): Promise<string> {
   const ctx = stateCtx as AgentContext;
-  turnMessages.add(ctx.message);
+  runState(ctx).isChatTurn = true;
   const { skeinThread: name, skeinChange: change, ...sent } = given;
   const user = userTag(given.chat, ctx.message.user);
   // In a group, another user may have used the key of this user's own chat before its first turn.

@@ -8,6 +8,7 @@ import { NonRetryableError } from '../../fleet/engine/open.ts';
 import { operationsAhead } from '../../fleet/engine/execution/run-log.ts';
 import type { ToolCall } from '../tool-step.ts';
 import { CLIENT_WAIT, type UiChunk } from './ui-chunks.ts';
+import { runState } from '../run-state.ts';
 
 /** What a page has passed to `addToolOutput`. */
 export type ClientResult = { readonly output: unknown } | { readonly errorText: string };
@@ -17,15 +18,12 @@ export function clientSignal(toolCallId: string, occurrence: number): string {
   return `client tool ${sha256Hex(JSON.stringify([toolCallId, occurrence])).slice(0, 32)}`;
 }
 
-/** By the `ctx.message` of a run. */
-const runs = new WeakMap<object, ClientTools>();
-
 /** If the page was asked to run a call whose tool has changed or is gone since, returns a function that gets its output. */
 export function replayClientCall(
-  { message }: Pick<AgentContext, 'message'>,
+  ctx: Pick<AgentContext, 'message'>,
   { id, isOutdated }: ToolCall,
 ): (() => Promise<unknown>) | undefined {
-  const client = runs.get(message);
+  const client = runState(ctx).clientTools;
   if (isOutdated !== true || client?.wasSent(id) !== true) return undefined;
   return async () => {
     const result = await client.result(id);
@@ -43,7 +41,7 @@ export class ClientTools {
 
   constructor(ctx: AgentContext) {
     this.#ctx = ctx;
-    runs.set(ctx.message, this);
+    runState(ctx).clientTools = this;
   }
 
   /** Whether an earlier run has begun to wait for the output of this call. */

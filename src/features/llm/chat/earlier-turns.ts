@@ -1,7 +1,8 @@
 /** Changes to a chat's earlier turns, in its handler: importing them, copying them from a shared chat, and removing them. */
 import type { AgentContext } from '../../fleet/engine/definition/context.ts';
-import { hasMarker } from '../../fleet/engine/execution/run-hooks.ts';
-import { runThreads, type Thread } from '../../fleet/engine/storage/thread-queries.ts';
+import { hasMarker } from '../../fleet/engine/execution/run-log.ts';
+import { runServices } from '../../fleet/engine/execution/context-services.ts';
+import type { Thread } from '../../fleet/engine/storage/thread-queries.ts';
 import type { ChatMessage } from './message.ts';
 import { fromItems, type ItemFactory, joinTexts, ownTurns, toItems, type Turn, userTag } from './model-view.ts';
 import { decodeTurn, type PageTurn, questionId, toPageTurn, writeEarlier } from './turn-stream.ts';
@@ -47,7 +48,7 @@ export async function adoptTurns<Item>(
   sdk: ItemFactory<Item>,
   mayHaveSummary: boolean,
 ): Promise<Turn<Item>[]> {
-  const threads = runThreads.get(ctx.message);
+  const threads = runServices(ctx)?.threads;
   const address = { agent: ctx.runtime.name, key: name };
   const user = ctx.message.user!;
   const reading = threads?.read({ read: 'thread', ...address, user, hasAllEntries: true });

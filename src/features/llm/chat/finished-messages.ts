@@ -1,8 +1,8 @@
 /** The option `onMessage` of a chat agent: hands the messages of a turn to the application, as its page shows them. */
 import { errorMessage } from '../../../core/kernel/index.ts';
 import type { AgentContext } from '../../fleet/engine/definition/context.ts';
-import { hasMarker } from '../../fleet/engine/execution/run-hooks.ts';
-import { runThreads } from '../../fleet/engine/storage/thread-queries.ts';
+import { hasMarker } from '../../fleet/engine/execution/run-log.ts';
+import { runServices } from '../../fleet/engine/execution/context-services.ts';
 import type { StoredMessage } from './earlier-turns.ts';
 import { decodeTurn, questionId, toPageTurn, type UiMessage } from './turn-stream.ts';
 import type { EndState } from './ui-chunks.ts';
@@ -65,7 +65,7 @@ export class FinishedMessages {
 
   async #deliverAnswer(state: EndState): Promise<void> {
     const { message, runtime } = this.#ctx;
-    const threads = runThreads.get(message);
+    const threads = runServices(this.#ctx)?.threads;
     if (threads === undefined) return;
     await threads.flush();
     const entries = await threads.read({ read: 'stream', agent: runtime.name, key: this.#message.chat, id: message.id });

@@ -4,7 +4,7 @@ import { errorMessage, is, type OptionRule, sha256Hex } from '../../../core/kern
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import type { AgentContext } from '../../fleet/engine/definition/context.ts';
 import { formatDay, memoryLine, messageRole, modelParts } from '../../fleet/engine/streams/model-messages.ts';
-import { userMemoryHooks } from '../../fleet/engine/operations/user-memory-hooks.ts';
+import { userMemory } from '../../fleet/engine/execution/context-services.ts';
 import { extractFacts, type ExtractFactsOptions } from '../../../shared/llm/extract-facts.ts';
 import { knownToUser, storeFacts } from '../ai-sdk/store-facts.ts';
 import { DURABLE_RULES, type DurableOptions } from '../durable-calls.ts';
@@ -88,7 +88,7 @@ export class TurnMemory {
     if (!option || user === undefined || !ctx.patched('skein: chat memory')) return null;
     const related = await ctx.recall({ text: text.slice(0, QUERY_CHARS_MAX).toWellFormed(), limit: RELATED_MEMORIES_MAX });
     // What matters often shares no word with the message, as "is vegetarian" and "What should I cook?".
-    const userFacts = await userMemoryHooks.get(ctx.message)!.recall(ctx);
+    const userFacts = await userMemory(ctx)!.recall(ctx);
     // Long matches, such as common documents, must leave room for the user's own facts.
     const ranked = [...memoriesThatFit(related, BACKGROUND_CHARS_MAX / 2), ...userFacts, ...related];
     const recalled = new Map(ranked.map((record) => [record.id, record]));

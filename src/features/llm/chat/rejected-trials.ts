@@ -5,7 +5,7 @@
  */
 import type { AgentContext } from '../../fleet/engine/definition/context.ts';
 import { anonymousUser } from '../../fleet/engine/core/users.ts';
-import { runThreads } from '../../fleet/engine/storage/thread-queries.ts';
+import { runServices } from '../../fleet/engine/execution/context-services.ts';
 
 const CHATS_MAX = 10_000;
 
@@ -28,7 +28,7 @@ export class RejectedTrials {
   async lowest(): Promise<number> {
     const { message, runtime } = this.#ctx;
     const query = { read: 'thread', agent: runtime.name, key: this.#chat, user: message.user ?? '' } as const;
-    const { messages = [] } = (await runThreads.get(message)?.read(query)) ?? {};
+    const { messages = [] } = (await runServices(this.#ctx)?.threads?.read(query)) ?? {};
     const failed = messages.slice(messages.findLastIndex(({ state }) => state === 'completed') + 1);
     const limits = [inMemory.get(this.#key), ...failed.map(({ attributes }) => attributes.rejectedTokens)];
     return Math.min(...limits.filter((limit) => typeof limit === 'number'));

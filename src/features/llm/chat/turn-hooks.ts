@@ -5,9 +5,6 @@ import type { UiChunk } from './ui-chunks.ts';
 /** The key of the hooks in an adapter's options. It is a symbol, because they are not a public option. */
 export const TURN_HOOKS: unique symbol = Symbol('turn hooks');
 
-/** The `ctx.message` of each run of a handler that answers a turn. */
-export const turnMessages: WeakSet<object> = new WeakSet();
-
 export interface TurnHooks {
   /** Returns what to write to the stream in place of a chunk. */
   readonly rewrite: (chunk: string | UiChunk) => readonly (string | UiChunk)[];

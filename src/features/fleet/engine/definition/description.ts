@@ -42,6 +42,7 @@ import type { ReplayObserver } from '../execution/replay-check.ts';
 import { lintHandlers } from '../testing/replay-lint.ts';
 import type { FlowServices } from '../execution/run-services.ts';
 import { joinSlices } from '../storage/thread-queries.ts';
+import type { HandlerServices } from '../execution/context-services.ts';
 
 const WARNINGS_REMEMBERED = 1_000;
 
@@ -54,8 +55,7 @@ const OUTPUT_CONCURRENCY = 8;
 export interface FlowInternals {
   /** The fleet's name. If it is set, the policy gate sees the emitting agent as the source of a message. */
   readonly fleet?: string | undefined;
-  /** Returns the members to add to a handler's context or to replace in it. */
-  readonly extendContext?: FlowServices['extendContext'];
+  readonly services?: HandlerServices | undefined;
   /** Contracts that every agent may emit without listing them. */
   readonly systemOutputs?: readonly Contract[] | undefined;
   /** The `idleStateMs` of the fleet's retention. */
@@ -149,7 +149,7 @@ export function describeFlow(
   options: FlowDefinition & FlowInternals & Pick<FlowOptions, 'retention'>,
   address: string,
 ): FlowDescription {
-  const { name, slo, budget, keepOutputs, keepResultsMs, fleet, extendContext, onEvent } = options;
+  const { name, slo, budget, keepOutputs, keepResultsMs, fleet, services, onEvent } = options;
   const owner = `flow ${name}`;
   const ownOptions = Object.keys(DEFINITION_RULES).map((key) => [key, options[key as keyof FlowDefinition]]);
   checkOptions<FlowDefinition>(owner, Object.fromEntries(ownOptions), DEFINITION_RULES);
@@ -240,7 +240,7 @@ export function describeFlow(
               )
           : undefined,
         readThreads: (query) => joinSlices((from) => (options.cluster ?? client.access).threads(query, from)),
-        extendContext,
+        services,
         replayRules,
         parseStoredInputs: options.parseStoredInputs,
         transactionOwner: {
@@ -250,10 +250,6 @@ export function describeFlow(
         },
         isolate: options.isolate,
         isHeld: options.isHeld,
-        mayOffload: options.mayOffload,
-        mayShareValues: options.mayShareValues,
-        hasToolKeys: () => options.cluster?.hasToolKeys() ?? true,
-        hasWorkIds: () => options.cluster?.hasWorkIds() ?? true,
       });
 
       const client: FlowClient = new FlowClient(

@@ -59,7 +59,7 @@ export interface OpenMessagesChecked {
   readonly failing: readonly OpenDifference[];
 }
 
-type Services = Pick<RunIo, 'extendContext' | 'systemOutputs' | 'strictReplay' | 'parseStoredInputs'>;
+type Services = Pick<RunIo, 'services' | 'systemOutputs' | 'strictReplay' | 'parseStoredInputs'>;
 
 /**
  * Checks every open (unfinished) message. `hasAllAgents` decides what happens to a message for an agent that is not in `agents`.

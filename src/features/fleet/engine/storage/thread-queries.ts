@@ -44,9 +44,6 @@ export interface Thread<Entry extends ThreadEntry = ThreadEntry> {
 /** Deletes messages of a user, a hash, and those of the states that only they wrote. `job` is the same for a repeated request. */
 export type ThreadDeletion = Readonly<{ job: string; user: string; ids: readonly string[]; owners: readonly string[] }>;
 
-/** What a handler can read, by its `ctx.message`. A run without a host has no entry. `flush` stores what it has written. */
-export const runThreads: WeakMap<object, { readonly read: ReadThreads; flush(): Promise<void> | null }> = new WeakMap();
-
 /** Fetches the answer slice by slice. It starts again if the thread changes meanwhile. */
 export async function joinSlices<T>(ask: (from: number) => Promise<ThreadSlice>): Promise<T> {
   let whole = await ask(0);

@@ -102,7 +102,7 @@ export function replayFlow(options: ReplayFlowOptions): Promise<FlowReplayed> {
 /** `replayFlow` with `services`, which are what a fleet adds to the context of its handlers. */
 export async function replayWith(
   options: ReplayFlowOptions,
-  services: Pick<RunIo, 'extendContext' | 'systemOutputs' | 'strictReplay' | 'parseStoredInputs'>,
+  services: Pick<RunIo, 'services' | 'systemOutputs' | 'strictReplay' | 'parseStoredInputs'>,
 ): Promise<FlowReplayed> {
   checkOptions<ReplayFlowOptions>('replayFlow', options, {
     home: is.required(is.path),
