@@ -9,7 +9,6 @@ import { errorMessage } from '../../../core/kernel/index.ts';
 import type { HostCommands } from '../../../platform/host-commands.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import type { Database } from '../../../runtime/postgres/index.ts';
-import { adapters } from '../engine/execution/run-log.ts';
 import { describeHostRefusals } from './asker.ts';
 import { assignHosts } from './assignment.ts';
 import type { ClusterEvent, Labels } from './options.ts';
@@ -190,7 +189,7 @@ export class PartitionHolder {
 
   /** An earlier node would fail the turns that this one stores, so it keeps every host that could move to it. */
   #isOnStandby(host: string): boolean {
-    if (!adapters.isLoaded || this.#options.storesChats() || this.#upgraded.has(host)) return false;
+    if (this.#options.storesChats() || this.#upgraded.has(host)) return false;
     const labels = this.#hosts.get(host)?.labels ?? {};
     const couldHold = (node: NodeInfo): boolean =>
       node.accepts.includes(host) || (Object.hasOwn(node.refuses, host) && missingLabels(labels, node.labels) === undefined);
@@ -198,7 +197,7 @@ export class PartitionHolder {
   }
 
   #updateStandby({ nodes, announced }: Roster): void {
-    for (const host of this.open) if (adapters.isLoaded && !this.#isOnStandby(host)) this.#upgraded.add(host);
+    for (const host of this.open) if (!this.#isOnStandby(host)) this.#upgraded.add(host);
     this.#earlierNodes = nodes.filter(({ name, state }) => state === 'up' && !announced.get(name)?.includes('stored-chats'));
 
     const hosts = [...this.#hosts.keys()].filter((host) => this.#isOnStandby(host));

@@ -4,7 +4,6 @@
  */
 import { once } from 'node:events';
 import { dirname, extname, join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
 import { checkOptions, errorMessage, InvalidOptionError, is } from '../../../../core/kernel/index.ts';
 import type { StoreCipher } from '../../../../runtime/embedded/crypto/store-cipher.ts';
@@ -28,8 +27,6 @@ import type { OwnRegion } from '../regions/start.ts';
 import { everyNodeSupports } from '../roster.ts';
 import { encryptReplica } from '../security/replica-key.ts';
 import type { ClusterNode, FleetSettings, NodePlugin } from '../types.ts';
-
-const UPGRADE_POLL_MS = 250;
 
 export interface ClusterMemory extends RecallStore, NodePlugin {
   /** Opens the fleet's memory or, with `region`, that of the node's region. */
@@ -129,7 +126,6 @@ async function startReplica(
   region: OwnRegion | null,
 ): Promise<Replica> {
   let problem: string | null = null;
-  let hasReportedWait = false;
   const onProblem = (detail: string | null): void => {
     problem =
       detail === null ? null : `the memory${region === null ? '' : ` of the region ${region.name}`} cannot sync: ${detail}`;
@@ -170,13 +166,6 @@ async function startReplica(
     metrics: () => replica.metrics(),
     close: () => (stopFollowingKey?.(), replica.close()),
     read: (id) => replica.read(id),
-    async untilSupported({ metadata }, signal) {
-      const isSupported = (): boolean => everyNodeSupports(node.view, 'memory-metadata');
-      if (metadata === undefined || isSupported()) return;
-      if (!hasReportedWait) node.report('warn', 'handlers that learn with "metadata" wait until every node has been upgraded');
-      hasReportedWait = true;
-      while (!isSupported()) await sleep(UPGRADE_POLL_MS, undefined, { signal });
-    },
     catchUp: (signal) => retryDuringOutage(() => opened.syncStore(), signal),
     search: (request, caller) =>
       retryDuringOutage(async () => {
