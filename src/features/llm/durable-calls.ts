@@ -36,6 +36,7 @@ import { toolKeys } from './tool-keys.ts';
 import { combineSignals, enclosingTool, refuseInToolStep, type RunTool, toJson, type ToolCall, ToolSteps } from './tool-step.ts';
 import { countingUsage } from './tool-usage.ts';
 import { contextItem, runServices } from '../fleet/engine/execution/context-services.ts';
+import { predates } from '../../migrations/features/llm/step-log-markers.ts';
 
 export { warnOnce };
 export { currentStep, type ToolCall } from './tool-step.ts';
@@ -329,8 +330,7 @@ export class DurableCalls {
       ...(approval !== undefined && { approval: taggedReason(approval, tag) }),
       [DECISION]: { name: stored?.name ?? decisionName(call, wasAsked ? tag : undefined), denial },
     };
-    // Release 0.4.0 did not store the application's denials.
-    const isUnstored = stored === undefined && denial !== undefined && !this.#ctx.patched('skein: denials are stored');
+    const isUnstored = stored === undefined && denial !== undefined && predates(this.#ctx, 'storedDenials');
     const verdict: Decision = isUnstored ? { allowed: false, reason: denial } : await this.#ctx.authorize(name, input, options);
     if (verdict.allowed && approval === undefined) return verdict;
     if (approval === undefined) void this.#write({ ...request, isAutomatic: true });

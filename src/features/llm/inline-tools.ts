@@ -5,8 +5,7 @@
  */
 import type { AgentContext } from '../fleet/engine/index.ts';
 import { errorMessage, PAYLOAD_BYTES_MAX, sha256Hex } from '../../core/kernel/index.ts';
-import { currentBranch } from '../fleet/engine/inference.ts';
-import { isNumbered, type LoggedOperation } from '../fleet/engine/core/index.ts';
+import type { LoggedOperation } from '../fleet/engine/core/index.ts';
 import { skipStored, startAnywhere } from '../fleet/engine/execution/execution-skips.ts';
 import type { Execution } from '../fleet/engine/execution/execution.ts';
 import { operationsAhead } from '../fleet/engine/execution/run-log.ts';
@@ -15,6 +14,8 @@ import { isDecision, isNotRun, StoredDecisions } from './stored-decisions.ts';
 import { type ToolCall, toolStepName, toStorable } from './tool-step.ts';
 import { contextItem } from '../fleet/engine/execution/context-services.ts';
 import { contextState } from './run-state.ts';
+import { predates } from '../../migrations/features/llm/step-log-markers.ts';
+import { unscopedOperations } from '../../migrations/features/llm/unscoped-operations.ts';
 
 /** A result is stored as text inside JSON, which can double its size. */
 const RESULT_BYTES_MAX = PAYLOAD_BYTES_MAX / 4;
@@ -48,7 +49,7 @@ export class InlineCall {
   get wasInline(): boolean {
     if (this.#storedEnding() !== undefined || this.#inScope().length > 0) return true;
     if (this.#call.isOutdated !== true || this.#isAhead(toolStepName(this.#call))) return false;
-    return this.#hasMovedOn() || this.#inBranch().length > 0;
+    return this.#hasMovedOn() || this.#unscoped().length > 0;
   }
 
   async run(tool: () => unknown): Promise<unknown> {
@@ -67,7 +68,7 @@ export class InlineCall {
     if (isNotRun(output, this.#call.name)) return await this.#skip(output);
     if (hasNotBegun()) return await this.#skip();
     const { result } = this.#endings;
-    if (this.#isAhead(result) || (this.#ctx.patched('skein: tool results are stored') && !this.#hasMovedOn())) {
+    if (this.#isAhead(result) || (!predates(this.#ctx, 'storedToolResults') && !this.#hasMovedOn())) {
       await this.#end(result, () => (canStore(output) ? toStorable(output) : this.#lostResult()));
     }
     return output;
@@ -76,7 +77,7 @@ export class InlineCall {
   /** `refusal` is what the model is told if the call has not begun in an earlier run either. */
   async #skip(refusal?: unknown): Promise<unknown> {
     const decisions = new StoredDecisions(this.#ctx);
-    const begun = [...this.#inBranch(), ...this.#inScope()];
+    const begun = [...this.#unscoped(), ...this.#inScope()];
     for (const logged of begun) {
       skipStored(this.#execution, logged, contextItem(this.#ctx));
       if (isDecision(logged)) decisions.nextTag();
@@ -113,22 +114,8 @@ export class InlineCall {
     return operationsAhead(this.#ctx, true).filter(({ scope }) => scope?.startsWith(this.#scope));
   }
 
-  /** Release 0.4.0 stored no scopes. But the SDKs run each call of a response in its own branch of a `Promise.all`. */
-  #inBranch(): LoggedOperation[] {
-    const branch = currentBranch();
-    if (!branch) return [];
-    const ahead = operationsAhead(this.#ctx, true).filter(({ scope }) => scope === undefined);
-    const own: LoggedOperation[] = [];
-    for (const logged of ahead) {
-      const { name } = logged;
-      const isOuter = logged.branch === '' || isNumbered(logged) || branch.endsWith(`.${logged.branch}`);
-      if (isOuter && (name === 'model' || isDecision(logged))) break;
-      if (!`.${logged.branch}`.endsWith(`.${branch}`)) continue;
-      const followsCall = logged.branch === branch && /^(?:hook agent_tool_end$|tool-output guardrail )/.test(name);
-      if (followsCall || Object.values(this.#endings).includes(name)) break;
-      own.push(logged);
-    }
-    return [...own, ...ahead.filter(({ contestants }) => own.some(({ at }) => contestants?.includes(at)))];
+  #unscoped(): LoggedOperation[] {
+    return unscopedOperations(this.#ctx, Object.values(this.#endings));
   }
 }
 

@@ -5,6 +5,7 @@ import { findRethrown } from '../fleet/engine/execution/caught-failures.ts';
 import type { DurableContext } from './durable-calls.ts';
 import { isToolRetryable, STEP_DEFAULTS } from './retries.ts';
 import { contextItem, runServices } from '../fleet/engine/execution/context-services.ts';
+import { predates } from '../../migrations/features/llm/step-log-markers.ts';
 
 /** Calls the settings function of a chat. Its steps are matched by name, so a deploy can add and remove some. */
 export async function prepareTurn<T>(
@@ -13,8 +14,7 @@ export async function prepareTurn<T>(
   prepare: () => T,
 ): Promise<Awaited<T>> {
   const execution = runServices(ctx)?.execution;
-  // A turn of release 0.4.0 has stored these steps in the order of all others.
-  execution?.matchByName(ctx.patched('skein: settings are unordered') ? 'all' : 'new');
+  execution?.matchByName(predates(ctx, 'unorderedSettings') ? 'new' : 'all');
   try {
     return await prepare();
   } catch (error) {

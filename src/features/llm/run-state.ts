@@ -1,18 +1,13 @@
 /** What the adapters keep during one run of a handler, across all of its model runs. The run's context carries it. */
 import type { AgentContext } from '../fleet/engine/definition/context.ts';
 import { runServices } from '../fleet/engine/execution/context-services.ts';
-import type { StreamedCalls } from './ai-sdk/streamed-calls.ts';
-import type { ClientTools } from './chat/client-tools.ts';
-import type { ToolKeys } from './tool-keys.ts';
 
+/** A file that keeps an object of its own class here extends this type by an optional field. */
 export interface RunState {
   /** How many prompt logs were created. Each takes the next number as its `thread`, which identifies it in the journal. */
   promptLogs: number;
-  toolKeys?: ToolKeys | null;
-  streamedCalls?: StreamedCalls;
   /** Whether the handler answers the turn of a chat. */
   isChatTurn?: true;
-  clientTools?: ClientTools;
   readonly contexts: WeakMap<object, ContextState>;
 }
 

@@ -1,18 +1,19 @@
 /**
  * Finds what an earlier run of the handler has decided about a tool call, so that newer code does not decide it again.
  *
- * A decision is the operation `authorize TOOL #KEY`, followed by `[call N]` if the tool has asked for approval. Release 0.4.0 named
- * it `authorize TOOL HASH`, after the parsed input and the reason for the approval, both of which a deploy can change.
+ * A decision is the operation `authorize TOOL #KEY`, followed by `[call N]` if the tool has asked for approval. A handler's own
+ * `ctx.authorize` is `authorize TOOL HASH`.
  */
 import { sha256Hex } from '../../core/kernel/index.ts';
 import { truncateAfter } from '../../core/kernel/truncate.ts';
 import { currentBranch } from '../fleet/engine/inference.ts';
 import type { AgentContext } from '../fleet/engine/definition/context.ts';
 import { isNumbered, type LoggedOperation } from '../fleet/engine/core/index.ts';
-import { authorizationName, operationsAhead } from '../fleet/engine/execution/run-log.ts';
+import { operationsAhead } from '../fleet/engine/execution/run-log.ts';
 import { readParsedInput, toJson, type ToolCall, toolStepName } from './tool-step.ts';
 import { contextItem } from '../fleet/engine/execution/context-services.ts';
 import { contextState } from './run-state.ts';
+import { hashedDecisionNames } from '../../migrations/features/llm/hashed-decisions.ts';
 
 const NAME = /^authorize (?<tool>.+) (?:#(?<key>[\da-f]{16})(?: \[call (?<tag>[\w-]+)\])?|[\da-f]{8})$/s;
 const REASON_CHARS_MAX = 400;
@@ -23,8 +24,6 @@ export interface StoredDecision {
   /** Whether the tool has asked for approval, and under which number. */
   readonly wasAsked: boolean;
   readonly tag?: string | undefined;
-  /** Set if it may be about other input than the call has now. */
-  readonly isUnverified?: boolean;
   /** Whether other operations come first. They may be steps of `needsApproval`, which a replay has to start again. */
   readonly isPreceded: boolean;
 }
@@ -40,12 +39,17 @@ export class StoredDecisions {
 
   /** The tools of the decisions that this run has yet to replay. */
   get tools(): Set<string> {
-    return new Set(operationsAhead(this.#ctx).flatMap((logged) => parseName(logged)?.tool ?? []));
+    return new Set(this.ahead.flatMap((logged) => parseName(logged)?.tool ?? []));
   }
 
-  /** Whether an earlier run has gone on to further calls in this branch. */
-  get hasMovedOn(): boolean {
-    return this.#nextCall() !== undefined;
+  /** The stored operations that this run has yet to replay. */
+  get ahead(): LoggedOperation[] {
+    return operationsAhead(this.#ctx);
+  }
+
+  /** The next model call or decision that an earlier run has stored in this branch. */
+  get nextCall(): LoggedOperation | undefined {
+    return this.#inBranch(this.ahead).find((logged) => logged.name === 'model' || parseName(logged));
   }
 
   /** Counts an authorization, and returns what tells it from the others of the message. */
@@ -53,19 +57,20 @@ export class StoredDecisions {
     return this.#tag((contextState(this.#ctx).authorizations += 1));
   }
 
-  /** The decision about exactly this call. `approval` is the reason that release 0.4.0 may have stored with it. */
+  /** The decision about exactly this call. `approval` is the reason for which it would ask a person. */
   find(call: ToolCall, approval: string = defaultReason(call.name)): StoredDecision | undefined {
-    const ahead = operationsAhead(this.#ctx);
+    const { ahead } = this;
     const decisions = ahead.filter((logged) => parseName(logged) !== undefined);
     const own = decisions.filter((logged) => parseName(logged)!.tool === call.name);
     if (own.length === 0) return undefined;
     const key = callKey(call);
-    const hasHashes = own.some((logged) => parseName(logged)!.key === undefined);
-    const hashed = hasHashes ? this.#hashedNames(call, approval, decisions.length) : undefined;
-    const matches = own.filter((logged) => parseName(logged)!.key === key || hashed?.has(logged.name));
+    const hashed = hashedDecisionNames(own, call, () =>
+      this.#tagsUpTo(decisions.length).map((tag) => [tag, taggedReason(approval, tag)]),
+    );
+    const matches = own.filter((logged) => parseName(logged)!.key === key || hashed.has(logged.name));
     const found = this.#inBranch(matches)[0] ?? matches[0];
     if (found === undefined) return undefined;
-    const tag = parseName(found)!.tag ?? hashed?.get(found.name);
+    const tag = parseName(found)!.tag ?? hashed.get(found.name);
     const isPreceded = ahead.some((logged) => logged.at < found.at && parseName(logged) === undefined);
     return { name: found.name, wasAsked: tag !== undefined, tag, isPreceded };
   }
@@ -74,35 +79,13 @@ export class StoredDecisions {
   parsedInput(call: ToolCall): unknown {
     const decision = this.find(call);
     if (decision?.isPreceded !== false || !decision.name.includes(callKey(call))) return undefined;
-    const step = operationsAhead(this.#ctx).find(({ name }) => name === 'model' || name === toolStepName(call));
+    const step = this.ahead.find(({ name }) => name === 'model' || name === toolStepName(call));
     return step?.name === 'model' ? undefined : readParsedInput(step?.ending?.value, call.input);
   }
 
-  /** The next decision, if release 0.4.0 has stored it for this tool. Only for an SDK that decides one call after the other. */
-  findNext(tool: string): StoredDecision | undefined {
-    const next = this.#nextCall();
-    if (next === undefined || !isHashed(next, tool)) return undefined;
-    return { name: next.name, wasAsked: next.endedWith !== 'nothing', isUnverified: true, isPreceded: false };
-  }
-
-  /** Whether release 0.4.0 has stored a decision about this tool before the next model call. */
-  hasHashed(tool: string): boolean {
-    return operationsAhead(this.#ctx).find((logged) => logged.name === 'model' || isHashed(logged, tool))?.kind === 'call';
-  }
-
-  /** The names that release 0.4.0 can have given to the decision, each with its tag. */
-  #hashedNames({ name: tool, input }: ToolCall, reason: string, count: number): Map<string, string | undefined> {
-    const data = { tool, input: toJson(input) };
-    const names = new Map<string, string | undefined>([[authorizationName(tool, data), undefined]]);
-    for (let number = contextState(this.#ctx).authorizations + count; number > 0; number--) {
-      const tag = this.#tag(number);
-      names.set(authorizationName(tool, { ...data, approval: taggedReason(reason, tag) }), tag);
-    }
-    return names;
-  }
-
-  #nextCall(): LoggedOperation | undefined {
-    return this.#inBranch(operationsAhead(this.#ctx)).find((logged) => logged.name === 'model' || parseName(logged));
+  /** The tags of the authorizations so far, and of `count` more. */
+  #tagsUpTo(count: number): string[] {
+    return Array.from({ length: contextState(this.#ctx).authorizations + count }, (_, index) => this.#tag(index + 1));
   }
 
   #inBranch(operations: LoggedOperation[]): LoggedOperation[] {
@@ -160,9 +143,4 @@ function callKey({ id, input, modelInput }: ToolCall): string {
 
 function parseName({ kind, name }: LoggedOperation): Partial<Record<'tool' | 'key' | 'tag', string>> | undefined {
   return kind === 'call' ? NAME.exec(name)?.groups : undefined;
-}
-
-function isHashed(logged: LoggedOperation, tool: string): boolean {
-  const parsed = parseName(logged);
-  return parsed?.tool === tool && parsed.key === undefined;
 }

@@ -7,27 +7,26 @@ import type { Execution } from '../fleet/engine/execution/execution.ts';
 import { deriveWorkId } from '../fleet/engine/execution/work-ids.ts';
 import { currentBranch } from '../fleet/engine/inference.ts';
 import { type MapItem, TOOL_KEYS, type ToolScope } from '../fleet/engine/operations/map-items.ts';
-import { isDecision } from './stored-decisions.ts';
 import { toJson, type ToolCall, toolStepName } from './tool-step.ts';
 import { runServices } from '../fleet/engine/execution/context-services.ts';
 import type { AgentContext } from '../fleet/engine/definition/context.ts';
-import { runState } from './run-state.ts';
+import { type RunState, runState } from './run-state.ts';
+import { hasKeysByCallId } from '../../migrations/features/llm/keys-by-call-id.ts';
 
 const ID_MARKER = /^skein: call (\w+) is (\w+)$/;
 
-/**
- * Call it before a tool call is authorized. Returns null for a message that has authorized one without the marker, as release 0.5.0
- * does. Such a tool may have sent its key without storing anything, so the message keeps its keys by call id.
- */
+interface State extends RunState {
+  toolKeys?: ToolKeys | null;
+}
+
+/** Call it before a tool call is authorized. Returns null if the keys derive from the ids of the calls instead. */
 export function toolKeys(ctx: Pick<AgentContext, 'message'>): ToolKeys | null {
   const execution = runServices(ctx)?.execution;
   if (execution === undefined) return null;
 
-  const state = runState(ctx);
+  const state: State = runState(ctx);
   if (state.toolKeys !== undefined) return state.toolKeys;
-  const { log, started } = execution;
-  const hasCalled = [...log.operations.values()].some((logged) => isDecision(logged) && !started.has(logged.at));
-  if (hasCalled && !log.patches.has(TOOL_KEYS)) return (state.toolKeys = null);
+  if (hasKeysByCallId(execution)) return (state.toolKeys = null);
   void mark(execution, TOOL_KEYS);
   return (state.toolKeys = new ToolKeys(execution));
 }

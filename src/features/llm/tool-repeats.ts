@@ -1,7 +1,7 @@
 /**
  * Keeps one approval from having two effects. Each attempt at an approved tool is marked in the step log before it starts, and
  * another one starts only if further markers show that this is safe. The markers are those of `ctx.patched`, which take no position
- * in the log, so that handlers of earlier releases continue.
+ * in the log.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { subscribe } from 'node:diagnostics_channel';
@@ -12,6 +12,7 @@ import { warnOnce } from '../fleet/engine/execution/replay-check.ts';
 import { runningStep } from '../fleet/engine/operations/step-runner.ts';
 import { hasNotConnected, isResponseLost, isToolRetryable } from './retries.ts';
 import { runServices } from '../fleet/engine/execution/context-services.ts';
+import { hasUnmarkedAttempt } from '../../migrations/features/llm/unmarked-attempts.ts';
 
 /** `unsent`: the attempt has sent nothing. `failed`: it threw an ordinary error. `keyed`: the tool reads its idempotency key. */
 type Marker = `${'began' | 'unsent' | 'failed'} ${number}` | 'keyed';
@@ -98,8 +99,7 @@ export class ToolAttempt {
     const hasStoredError = this.#guard!.execution.log.operations.get(runningStep()!.at)?.endedWith === 'error';
     const isSafe = last === 0 || this.#has(`unsent ${last}`) || (this.#has(`failed ${last}`) && hasStoredError);
     if (!isSafe) throw new UnknownOutcomeError(this.#tool, 'it timed out or was interrupted');
-    // Release 0.5.0 did not mark its attempts.
-    if (this.step.attempt > last + 1) throw new UnknownOutcomeError(this.#tool, 'its request failed');
+    if (hasUnmarkedAttempt(this.step, last)) throw new UnknownOutcomeError(this.#tool, 'its request failed');
 
     await this.#mark(`began ${last + 1}`);
     if (!this.#has(`began ${last + 1}`)) throw new Error(`The tool ${this.#tool} did not run, because its handler was stopped.`);

@@ -10,6 +10,7 @@ import { PUSHED_MERGE, UPDATE_MERGE } from './push.ts';
 import type { Remote, Tip } from './remote.ts';
 import { type TaskState, totalCost, withNewRun } from './task-state.ts';
 import { emptyVerdict, isInterrupted } from './verdict.ts';
+import { basesInRun } from '../../migrations/operations/coding/unrecorded-bases.ts';
 
 const PATHS_NAMED = 20;
 const REJECTED =
@@ -186,19 +187,15 @@ export async function withBase(remote: Remote, state: TaskState, base: Tip): Pro
   return { ...state, bases: [...bases, base] };
 }
 
-/** Derives `bases` for a task whose state has none, such as one that an earlier release stored. */
-export async function withEarlierBases(
+/** Derives `bases` for a task whose branch has commits although its state has none, as when it adopts a branch. */
+export async function withDerivedBases(
   remote: Remote,
   state: TaskState,
   view: RunView | null,
   pushed: string,
   base: Tip,
 ): Promise<TaskState> {
-  const commits = [
-    view === null || state.isContinued === true ? null : view.run.spec.base,
-    ...(view?.tasks ?? []).map(({ merge }) => (merge?.id.startsWith(UPDATE_MERGE) === true ? merge.commit : null)),
-    await remote.mergeBase(pushed, base.commit),
-  ];
+  const commits = [...basesInRun(state, view, UPDATE_MERGE), await remote.mergeBase(pushed, base.commit)];
   let next: TaskState = { ...state, bases: [] };
   for (const commit of commits) if (commit !== null) next = await withBase(remote, next, { ...base, commit });
   return next;

@@ -117,8 +117,8 @@ export interface CodingVerdict {
   /** The evidence that the finished work is complete, such as `confirmed` or `verified by test`. Empty if nothing is finished. */
   readonly completion: string;
   /**
-   * True if the finished work is confirmed: an independent reproduction passes, and screening found no reason for a hold.
-   * Absent in a verdict that an earlier release stored.
+   * True if the finished work is confirmed: an independent reproduction passes, and screening found no reason for a hold. Absent
+   * if that was not recorded.
    */
   readonly confirmed?: boolean;
   /** The measurements of the held change if `state` is `held`, and otherwise of the finished work. Absent if there are none. */

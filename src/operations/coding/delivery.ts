@@ -4,7 +4,7 @@
  */
 import { NonRetryableError } from '../../features/fleet/engine/index.ts';
 import { landedRounds } from '../../features/run/index.ts';
-import { afterDiscard, type Discard, findDiscard, lastSeen, withBase, withEarlierBases } from './branch-history.ts';
+import { afterDiscard, type Discard, findDiscard, lastSeen, withBase, withDerivedBases } from './branch-history.ts';
 import { hasOutdatedChecks } from './changed-settings.ts';
 import type { CodingVerdict } from './contract.ts';
 import { findInheritedTips, findUnrecordedWork } from './foreign-commits.ts';
@@ -52,7 +52,7 @@ export async function followRemote(call: TaskCall): Promise<{ currentRun: Curren
   }
 
   if (call.state.bases === undefined && pushed !== null) {
-    await call.save(await withEarlierBases(remote, call.state, currentRun?.view ?? null, pushed, await remote.base(call.signal)));
+    await call.save(await withDerivedBases(remote, call.state, currentRun?.view ?? null, pushed, await remote.base(call.signal)));
   }
 
   const found = await findDiscard(

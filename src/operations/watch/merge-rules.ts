@@ -11,6 +11,7 @@ import type { Observation, Remark } from './observation.ts';
 import { type Action, type Rules, wait, type WaitAction } from './rules.ts';
 import { lastReply, type LastSeenPull, type TicketState } from './ticket-state.ts';
 import { code, listed, RETRY } from './ticket-text.ts';
+import { lacksBases } from '../../migrations/operations/watch/earlier-state.ts';
 
 /** If some CI checks have passed on a commit, those that only the previous commit had are awaited for this long. */
 export const MISSING_CHECK_MS = 600_000;
@@ -66,8 +67,7 @@ export function mergeAction(state: TicketState, observation: Open, verdict: Codi
   const isOutdated =
     // The forge's queue checks the result against the newest base itself.
     (usesForgeQueue === true ? branch.mergesCleanly === false : branch.isBehind) ||
-    // An earlier release did not record the bases of the branch. An update does.
-    verdict.bases === undefined ||
+    lacksBases(verdict) ||
     pull.head !== verdict.commit ||
     (verdict.isUnchecked ?? verdict.hasPushes) === true;
   const update = updateKey(state, pull, branch);

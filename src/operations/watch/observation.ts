@@ -80,7 +80,7 @@ export interface Observation {
   readonly withheld: readonly Withheld[];
   readonly refusedCommands: readonly RefusedCommand[];
   readonly pull: Omit<ForgePullRequest, 'comments'> | null;
-  /** Present if the base requires the forge's merge queue, and the client can use it. A turn that 0.4.0 began lacks it. */
+  /** Present if the base requires the forge's merge queue, and the client can use it. */
   readonly usesForgeQueue?: true;
   /** The account that reopened the pull request, if that is not a named person. */
   readonly reopenedByStranger: string | null;

@@ -5,6 +5,7 @@
 import { isGeneralComment, type Observation, type Remark } from './observation.ts';
 import type { Rules } from './rules.ts';
 import { isHandled, type LastSeenPull, type TicketState, withHandled } from './ticket-state.ts';
+import { isOutdatedApproval } from '../../migrations/operations/watch/earlier-state.ts';
 
 type Pull = NonNullable<Observation['pull']>;
 
@@ -69,8 +70,8 @@ function updateLastSeen(state: TicketState, pull: Pull, remarks: readonly Remark
 function commitsByApproval(state: TicketState, before: LastSeenPull, remarks: readonly Remark[]): LastSeenPull['approvals'] {
   const approvals = { ...before.approvals };
   for (const { id, review, commit } of remarks) {
-    // If the forge does not name the commit, assume the older one. Earlier releases stored an outdated approval as handled.
-    const assumedCommit = state.seen === undefined && isHandled(state, id) ? '' : before.head;
+    // If the forge does not name the commit, assume the older one.
+    const assumedCommit = isOutdatedApproval(state, isHandled(state, id)) ? '' : before.head;
     if (review === 'approved') approvals[id] ??= commit ?? assumedCommit;
   }
   return approvals;

@@ -2,8 +2,9 @@
 import { NonRetryableError } from '../../features/fleet/engine/index.ts';
 import type { CodingRequest } from '../coding/contract.ts';
 import type { Supervisor } from '../coding/options.ts';
-import { observe, taskKey, ticketBranch } from './observation.ts';
+import { observe, ticketBranch } from './observation.ts';
 import { isRefusal, type Service } from './service.ts';
+import { findTicketOfTask } from '../../migrations/operations/watch/earlier-request.ts';
 
 export function supervisor(service: () => Service): Supervisor {
   return {
@@ -19,8 +20,7 @@ export function supervisor(service: () => Service): Supervisor {
 /** `nextAction` must not start the same round again for any of these reasons, or the two would alternate forever. */
 async function findObstacle(service: Service, request: CodingRequest): Promise<string | null> {
   const { progressKey, task, pullRequest = null, update, base } = request;
-  // The request of an earlier release names only the task.
-  const ticket = progressKey?.[0] ?? [...(await service.tracker.versions()).keys()].find((id) => taskKey(id) === task);
+  const ticket = progressKey?.[0] ?? (await findTicketOfTask(service, task));
   const observation = ticket === undefined ? null : await observe(service, ticket, pullRequest, true);
   if (observation?.isActive !== true) return 'the ticket is not active';
   const { pull, reopenedByStranger, problem } = observation;

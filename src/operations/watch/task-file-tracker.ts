@@ -54,7 +54,7 @@ export function taskFileTracker(path: string, doneFile: string, options: TaskFil
   let accepted: ListedTasks | null = null;
   const done = new Set<string>();
   let reported = new Set<string>();
-  /** False until the list has been read whole, if no tickets were stored: an earlier version of Skein may have started some. */
+  /** False until the list has been read whole, if the file of tickets is missing: the fleet may have started some. */
   let knowsAll = true;
 
   const refresh = async (): Promise<KnownTickets> => {

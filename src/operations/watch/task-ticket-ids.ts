@@ -3,7 +3,7 @@
  * another task of the same title when tasks are deleted or reordered, so each id is stored with the task that got it.
  *
  * The reader derives ids from titles (`hasStableIds`). A task gets that id unless another has it, and until the list has been read
- * whole, even if it is that of a merged ticket. That keeps the tickets that 0.3.0 stored.
+ * whole, even if it is that of a merged ticket. So tickets keep their ids if the file of ids is missing.
  */
 import { mkdir, readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';

@@ -2,6 +2,7 @@
 import type { Attachment, CodingVerdict } from '../coding/contract.ts';
 import type { Progress } from '../coding/progress.ts';
 import type { Description, Observation, Place } from './observation.ts';
+import { replyInVerdict } from '../../migrations/operations/watch/earlier-state.ts';
 
 /** The inputs that a round handles. They are stored only when the round succeeds, so a stopped round is repeated. */
 export interface Handled {
@@ -169,10 +170,9 @@ export function isHandled({ handled }: TicketState, id: string): boolean {
   return handled.remarks?.includes(id) === true || handled.noted?.includes(id) === true;
 }
 
-/** The agent's last message if it changed nothing. The state of an earlier release has it only in the verdict. */
-export function lastReply({ reply, verdict }: TicketState): NonNullable<TicketState['reply']> | null {
-  if (reply !== undefined) return reply;
-  return verdict?.state === 'needs-input' ? { text: verdict.message, askedAt: 0 } : null;
+/** The agent's last message if it changed nothing. */
+export function lastReply(state: TicketState): NonNullable<TicketState['reply']> | null {
+  return state.reply === undefined ? replyInVerdict(state.verdict) : state.reply;
 }
 
 export function withVerdict(state: TicketState, round: Round, verdict: CodingVerdict): TicketState {

@@ -9,7 +9,7 @@ import { errorMessage } from '../../core/kernel/index.ts';
 import { fleetServices } from '../../features/fleet/calls/handler-services.ts';
 import { type AgentContext, NonRetryableError, type Step } from '../../features/fleet/engine/index.ts';
 import type { CodingRequest } from '../coding/contract.ts';
-import { endEarlierTurn } from './earlier-turn.ts';
+import { endEarlierTurn, isEarlierTurn } from '../../migrations/operations/watch/earlier-turn.ts';
 import { Merge, Queue, RETRY_FOREVER, Remind, Work } from './messages.ts';
 import { nextAction } from './next-action.ts';
 import { ticketBranch, type Observation, observe, type Place, taskKey } from './observation.ts';
@@ -51,7 +51,7 @@ export class TicketTurn {
 
   /** Returns the state to store, or null if the ticket can be forgotten. */
   async run(): Promise<TicketState | null> {
-    if (!this.#ctx.patched('merge-queue')) {
+    if (isEarlierTurn(this.#ctx)) {
       return endEarlierTurn(
         this.#ctx,
         this.#id,

@@ -11,6 +11,7 @@ import { notRun, type StoredDecisions } from '../stored-decisions.ts';
 import { toJson } from '../tool-step.ts';
 import type { Params, Response } from './responses.ts';
 import { sdk } from '../../../shared/llm/ai-sdk.ts';
+import { hasHashedDecision } from '../../../migrations/features/llm/hashed-decisions.ts';
 
 type Tool = ToolSet[string];
 type ModelCall = Extract<Response['content'][number], { type: 'tool-call' }>;
@@ -143,7 +144,10 @@ export class ChangedTools {
       const { toolCallId: id, toolName: name, input: modelInput } = toolCall;
       const input = parseToolValue(modelInput.trim() || '{}');
       const stored = this.#decisions.find({ id, name, input, modelInput });
-      if (stored === undefined && !(this.#calls.get(id + name)?.isOnly === true && this.#decisions.hasHashed(name))) {
+      if (
+        stored === undefined &&
+        !(this.#calls.get(id + name)?.isOnly === true && hasHashedDecision(this.#decisions.ahead, name))
+      ) {
         return (await repair?.(query)) ?? null;
       }
       // The call may have been valid only after the application's repair.

@@ -34,6 +34,12 @@ import {
   type PreparedSettings,
 } from './settings.ts';
 import { StreamedCalls } from './streamed-calls.ts';
+import {
+  asHashedDecision,
+  type HashedDecision,
+  isUnverifiedApproval,
+} from '../../../migrations/features/llm/hashed-decisions.ts';
+import { predates } from '../../../migrations/features/llm/step-log-markers.ts';
 
 export type { ModelSettings } from './settings.ts';
 
@@ -126,8 +132,7 @@ export function durable(ctx: DurableContext, given: CallSettings, allOptions: Du
   }
   const settings = given as Settings;
   const problem = settings.prepareCall === undefined ? findUnknownTool('durable', options.toolSteps, settings.tools) : null;
-  // A message that stored its steps under a release without this check continues.
-  if (problem !== null && runningStep() === undefined && !ctx.patched('skein: toolSteps are checked')) warnOnce(problem);
+  if (problem !== null && runningStep() === undefined && predates(ctx, 'checkedToolSteps')) warnOnce(problem);
   else if (problem !== null) checkToolSteps('durable', options.toolSteps, settings.tools);
   return durableSettings(ctx, calls, settings, options as DurableOptions, requireAnswer ? StreamedCalls.of(ctx) : undefined);
 }
@@ -247,17 +252,18 @@ function durableSettings(
       const isDecided = stored?.isPreceded === false || refusal !== undefined;
       const status = isDecided ? undefined : await evaluateAppApproval(appApproval, query);
       const need = toNeed(name, status);
+      let hashed: HashedDecision | undefined;
       if (need.denial === undefined) {
-        stored ??= calls.decisions.find(call, need.approval) ?? calls.decisions.findNext(name);
+        stored ??= calls.decisions.find(call, need.approval);
+        if (stored === undefined) stored = hashed = asHashedDecision(calls.decisions.nextCall, name);
         // The earlier run has found the call invalid, and has told the model so.
-        if (stored === undefined && calls.turn !== undefined && calls.decisions.hasMovedOn) {
+        if (stored === undefined && calls.turn !== undefined && calls.decisions.nextCall !== undefined) {
           return { type: 'denied', reason: `The tool ${name} did not run.` };
         }
       }
       const verdict = await calls.authorize(call, need, stored);
       if (!verdict.allowed) return { type: 'denied', reason: verdict.reason };
-      // An approval that was given under release 0.4.0 has only the hash of its input.
-      if (stored?.isUnverified === true && stored.wasAsked && verdict.approved === undefined) refusal ??= notRun(name, 'changed');
+      if (isUnverifiedApproval(hashed, verdict)) refusal ??= notRun(name, 'changed');
       // A replay does not ask the application again, so its own approval is stored.
       const isGranted = (typeof status === 'object' ? status.type : status) === 'approved';
       if (isGranted) ctx.patched(approvalMarker(call));

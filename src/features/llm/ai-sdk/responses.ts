@@ -26,7 +26,7 @@ type StoredPart =
   | { readonly type: 'input-deltas'; readonly id: string; readonly deltas: string[] };
 
 export interface Response extends Output {
-  /** Absent if the caller did not stream, and in the steps of earlier releases. */
+  /** Absent if the stream was not recorded, as for a caller that did not stream. */
   readonly parts?: readonly StoredPart[];
 }
 

@@ -8,10 +8,12 @@ import { NonRetryableError } from '../../fleet/engine/open.ts';
 import { runningStep } from '../../fleet/engine/operations/step-runner.ts';
 import type { DurableContext } from '../durable-calls.ts';
 import { runServices } from '../../fleet/engine/execution/context-services.ts';
-import { runState } from '../run-state.ts';
+import { type RunState, runState } from '../run-state.ts';
+import { predates } from '../../../migrations/features/llm/step-log-markers.ts';
 
-/** A message that had passed a streamed call before this marker existed continues as it began. */
-const PATCH = 'skein: streams need an answer';
+interface State extends RunState {
+  streamedCalls?: StreamedCalls;
+}
 
 /** The streamed calls of one run of a handler. */
 export class StreamedCalls {
@@ -23,7 +25,8 @@ export class StreamedCalls {
 
   /** Undefined inside a step, which a replay skips. */
   static of(ctx: DurableContext): StreamedCalls | undefined {
-    return runningStep() === undefined ? (runState(ctx).streamedCalls ??= new StreamedCalls(ctx)) : undefined;
+    const state: State = runState(ctx);
+    return runningStep() === undefined ? (state.streamedCalls ??= new StreamedCalls(ctx)) : undefined;
   }
 
   private constructor(ctx: DurableContext) {
@@ -40,7 +43,7 @@ export class StreamedCalls {
    */
   track<T>(ctx: DurableContext, start: () => Promise<T>, isAborted?: () => boolean): Promise<T> {
     if (runningStep() !== undefined) return start();
-    const isRequired = isAborted !== undefined && ctx.patched(PATCH);
+    const isRequired = isAborted !== undefined && !predates(ctx, 'requiredAnswers');
     const call = start();
     if (!isRequired) return call;
     const end = (): boolean => this.#open.delete(ended);

@@ -14,6 +14,7 @@ import { anSdkAgent, type AnyAgent, durableRun, type DurableRunOptions, RUN_RULE
 import { guardrailMayBlock, withoutText, writeHeldText } from './held-text.ts';
 import { sdk } from './sdk.ts';
 import { contextState } from '../run-state.ts';
+import { predates } from '../../../migrations/features/llm/step-log-markers.ts';
 
 /** The options of `chatAgent`, besides its limits. */
 export interface AgentChatOptions extends DurableRunOptions, ChatOptions<AgentInputItem, string | Model> {
@@ -46,8 +47,7 @@ export function chatAgent(name: string, agent: PerTurn<AnyAgent>, options: Agent
       if (typeof agent === 'function') contextState(ctx).hasVaryingTools = true;
       for (const tool of clientTools) client?.names.add(tool);
       const hooks = client === undefined ? givenHooks : withClientTools(givenHooks, client);
-      // A turn that began under an earlier version has already written its text.
-      const isHeld = own.stream !== false && guardrailMayBlock(given, own.runner) && ctx.patched('held text');
+      const isHeld = own.stream !== false && guardrailMayBlock(given, own.runner) && !predates(ctx, 'heldText');
       const runOptions = {
         context: message,
         ...own,

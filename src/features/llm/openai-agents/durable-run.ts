@@ -11,6 +11,7 @@ import { durableRunner } from './run-agent.ts';
 import type { AnyAgent } from './scope.ts';
 import { sdk } from './sdk.ts';
 import { runState } from '../run-state.ts';
+import { predates } from '../../../migrations/features/llm/step-log-markers.ts';
 
 export type { AnyAgent };
 
@@ -122,6 +123,5 @@ function mustHoldText(ctx: DurableContext, agent: AnyAgent, options: DurableRunO
   const isInChatTurn = ctx != null && runState(ctx).isChatTurn === true;
   const isMainRunOfTurn = TURN_HOOKS in options;
   const streamsToChat = isInChatTurn && !isMainRunOfTurn && runningStep() === undefined && options.stream !== false;
-  // A turn that began before this patch has already written the text, and must replay that way.
-  return streamsToChat && guardrailMayBlock(agent, options.runner) && ctx.patched('skein: nested text is held');
+  return streamsToChat && guardrailMayBlock(agent, options.runner) && !predates(ctx, 'heldNestedText');
 }

@@ -53,7 +53,7 @@ export async function askGuardrail<A extends GuardrailArguments, V extends Verdi
   await hooks.settled();
   const own = { ...args, agent: unwrap(args.agent) };
   const ask = (): Promise<V> => askOnce(scope, refusal, own, () => execute(own));
-  const verdict = await (scope.isLegacy ? execute(own) : withKeysOfCall(scope, refusal, args, ask));
+  const verdict = await (scope.predatesGuardrailSteps ? execute(own) : withKeysOfCall(scope, refusal, args, ask));
   if (verdict.tripwireTriggered || verdict.behavior?.type === 'throwException') scope.refusal ??= refusal;
   return verdict;
 }

@@ -9,6 +9,7 @@ import { hasRefusedOperation } from '../../fleet/engine/operations/step-runner.t
 import { claimContext, type ContextChanges, ContextTracker, isReference } from '../context-changes.ts';
 import { currentStep } from '../durable-calls.ts';
 import type { AnyAgent, RunScope } from './scope.ts';
+import { predates } from '../../../migrations/features/llm/step-log-markers.ts';
 
 export class HookChanges {
   readonly #scope: RunScope;
@@ -18,13 +19,13 @@ export class HookChanges {
   /** `context` is the application's context, or undefined if it has passed none. */
   constructor(scope: RunScope, context: unknown) {
     this.#scope = scope;
-    this.#context = scope.isLegacy ? undefined : context;
+    this.#context = scope.predatesGuardrailSteps ? undefined : context;
     claimContext(context, scope.ctx.message.id);
   }
 
   /**
    * Invokes a handoff as a step. It runs in every replay, like a hook, if no step can stand for it: it uses `ctx`, chooses another
-   * agent or makes a change that cannot be stored, or release 0.4.0 has run it.
+   * agent or makes a change that cannot be stored.
    */
   async handOff(handoff: Handoff, run: RunContext, input: string): Promise<AnyAgent> {
     const scope = this.#scope;
@@ -32,7 +33,7 @@ export class HookChanges {
     const invoke = async (): Promise<AnyAgent> => await handoff.onInvokeHandoff(run, input);
     let next: AnyAgent | undefined;
     await this.settled();
-    if (!scope.isLegacy && scope.ctx.patched('skein: handoffs are steps')) {
+    if (!scope.predatesGuardrailSteps && !predates(scope.ctx, 'handoffSteps')) {
       const tracker = new ContextTracker(isReference(run.context) ? run.context : {}, scope.ctx.message.id);
       const stored = await scope.calls.step(name, undefined, async () => {
         tracker.begin();

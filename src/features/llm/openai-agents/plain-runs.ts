@@ -18,8 +18,8 @@ const redirects = new WeakSet<object>();
 
 export async function runCounted(scope: RunScope, ...[runner, agent, ...rest]: Parameters<StartRun>): Promise<AnyResult> {
   const step = runningStep()?.step;
-  if (step === undefined && scope.isLegacy) {
-    warnOnce('budgets do not count a run() outside a step in a message that began under an earlier release');
+  if (step === undefined && scope.predatesGuardrailSteps) {
+    warnOnce('budgets do not count a run() outside a step in a message that began before the upgrade of Skein');
     return await plainRun(runner, agent, ...rest);
   }
   const own = step === undefined ? nestedScope(scope) : scope;

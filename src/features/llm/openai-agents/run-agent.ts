@@ -25,9 +25,7 @@ import { durableSession } from './session.ts';
 import { RunEvents } from './streamed-result.ts';
 import { ToolNameCheck } from './tool-names.ts';
 import { DurableTools } from './tools.ts';
-
-/** The name for `ctx.patched`: see `RunScope.isLegacy`. */
-const PATCH = 'skein: guardrails are steps';
+import { predates } from '../../../migrations/features/llm/step-log-markers.ts';
 
 /** The run in one of whose tools or guardrails a nested run starts. */
 interface Parent {
@@ -45,7 +43,7 @@ export function durableRunner(ctx: DurableContext, options: DurableOptions, pare
     options,
     calls,
     outerCalls: parent?.scope.outerCalls ?? calls,
-    isLegacy: !ctx.patched(PATCH),
+    predatesGuardrailSteps: predates(ctx, 'guardrailSteps'),
     async withNestedRuns(run, toolName) {
       let failure: SkeinError | undefined;
       const start: StartRun = async (...args) => {
@@ -72,7 +70,7 @@ export function durableRunner(ctx: DurableContext, options: DurableOptions, pare
     }
     const { context: given } = runOptions;
     const context = given instanceof RunContext ? given : new RunContext(given);
-    if (!scope.isLegacy) await names.add(scope, unwrap(agent), context, parent?.toolName);
+    if (!scope.predatesGuardrailSteps) await names.add(scope, unwrap(agent), context, parent?.toolName);
     const hooks = new HookChanges(scope, given === undefined ? undefined : context.context);
     return await runDurably(scope, hooks, runner, agent, input, { ...runOptions, context });
   };
@@ -124,7 +122,7 @@ async function runDurably(
   })(agent);
 
   const own = { ...options, ...(session && { session: durableSession(scope, session, options.context) }) };
-  if (scope.isLegacy) own.stream = false;
+  if (scope.predatesGuardrailSteps) own.stream = false;
   const events = new RunEvents(scope, onEvent, guardrailMayBlock(agent, given.config));
   try {
     for (let next = input; ;) {

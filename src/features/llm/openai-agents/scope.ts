@@ -12,11 +12,8 @@ export interface RunScope {
   readonly calls: DurableCalls;
   /** The calls of the outermost run. Only they write to the message's stream. */
   readonly outerCalls: DurableCalls;
-  /**
-   * Whether the message stored steps under a release in which guardrails, hooks and handoffs stored nothing, and every tool call
-   * interrupted the SDK's run. It continues in that way, so that its steps keep their positions and idempotency keys.
-   */
-  readonly isLegacy: boolean;
+  /** The result of `predates(ctx, 'guardrailSteps')` when the run began. */
+  readonly predatesGuardrailSteps: boolean;
   /** Calls a tool or a guardrail. The runs that it starts are counted. `agentTool` is its name if it comes from `asTool`, whose run is durable. */
   withNestedRuns<T>(run: () => Promise<T>, agentTool?: string): Promise<T>;
   /** The first guardrail that has tripped. */

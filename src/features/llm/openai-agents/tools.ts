@@ -195,7 +195,7 @@ export class DurableTools {
     const isNeededNow = stored?.isPreceded !== false && (await tool.needsApproval(run, input as never, id));
     const needsApproval = stored?.wasAsked ?? (isQueued || isNeededNow);
     this.#open.set(id, { needsApproval, isStored });
-    if (needsApproval || this.#scope.isLegacy) return true;
+    if (needsApproval || this.#scope.predatesGuardrailSteps) return true;
     return !(await this.#authorize(call, false)).allowed;
   }
 

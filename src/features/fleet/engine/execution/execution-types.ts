@@ -37,10 +37,7 @@ export interface ExecutionOptions {
   /** Identifies the handler: the same object for all runs of an agent. */
   readonly handler: object;
   readonly canSuspend: boolean;
-  /**
-   * Whether the message first ran under version 3 or later of the record format, in which the idempotency key of a step derives
-   * from its name.
-   */
+  /** Whether the idempotency key of a step derives from its name. See `hasPositionalSteps`. */
   readonly isNamed: boolean;
   readonly idempotencyKey: string;
   readonly pause: Pause;

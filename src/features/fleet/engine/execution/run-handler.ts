@@ -82,6 +82,8 @@ import { describeLeftovers, guardMethod } from './unawaited.ts';
 import { decodeValue, encodeValue } from '../storage/values.ts';
 import { hasThreads } from '../core/threads.ts';
 import { CausedWork, type WorkContract, workKey } from './work-ids.ts';
+import { hasPositionalSteps } from '../../../../migrations/features/fleet/engine/positional-steps.ts';
+import { readFormerState } from '../../../../migrations/features/fleet/engine/former-state.ts';
 
 /** How many step names of a run are listed in the ledger. */
 const AUDITED_STEPS_MAX = 100;
@@ -170,7 +172,7 @@ class HandlerRun implements SuspendedRun {
   #environment: RunEnvironment;
   #link: StepLink;
   #storedState: StoredState = NO_STATE;
-  /** Whether the state was read from the key that an older record format used, and has to move. */
+  /** Whether `readFormerState` has found the state, which then has to move. */
   #isFormerState = false;
   #newState: Json | undefined = undefined;
   readonly #spending: RunSpending;
@@ -209,7 +211,7 @@ class HandlerRun implements SuspendedRun {
     const execution: Execution = new Execution(this.#link, io.signal, {
       handler: agent.handler,
       canSuspend,
-      isNamed: payload.named === true,
+      isNamed: !hasPositionalSteps(payload),
       idempotencyKey,
       pause,
       replayCheck: this.#replayCheck,
@@ -352,12 +354,13 @@ class HandlerRun implements SuspendedRun {
    * Loads the state of the message's ordering key. In a run without a host, the payload carries it in `stateParts` or `memory`.
    */
   async #readState(): Promise<unknown> {
-    const { stateOf, formerStateOf, stateParts, memory } = this.#payload;
+    const { stateOf, stateParts, memory } = this.#payload;
     const { flow, blobs } = this.#environment;
     let parts = stateParts ?? (stateOf === undefined ? undefined : await flow?.readState(stateOf).catch(throwInterrupted));
-    if (parts?.length === 0 && formerStateOf !== undefined && flow !== undefined) {
-      parts = await flow.readState(formerStateOf).catch(throwInterrupted);
-      this.#isFormerState = parts.length > 0;
+    if (parts?.length === 0 && flow !== undefined) {
+      const former = await readFormerState(this.#payload, flow).catch(throwInterrupted);
+      this.#isFormerState = former !== null;
+      parts = former ?? parts;
     }
     if (parts !== undefined) this.#storedState = await readState(blobs, parts, this.#stateName);
     const { text } = this.#storedState;

@@ -6,7 +6,6 @@
  * - `publisher` handles what a step streams with `ctx.write`.
  * - A *note* is a journal record about a running step. It lets the message's timeline show the step before it ends.
  * - A *compensation* is an undo step from `ctx.onAbort`.
- * - `payload.named` is false only for a message that started under an older record format, which numbered steps by position.
  * - `payload.repeat` is a salt. It gives the steps new keys when a dead letter is retried from a given step.
  */
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
@@ -36,7 +35,7 @@ import type { CallEstimate } from '../core/limits/budgets.ts';
 import { type SettleCall, StepBudget } from './step-budget.ts';
 import type { BeginOperation } from '../execution/execution-types.ts';
 import type { Execution } from '../execution/execution.ts';
-import { asFinal, errorFrom, isFinal, isStorageFailure, NonRetryableError, showsOutage, storedError } from '../failures.ts';
+import { asFinal, errorFrom, isStorageFailure, NonRetryableError, showsOutage, storedError } from '../failures.ts';
 import { type MapItem, placeInTool, type ToolScope } from './map-items.ts';
 import { loadPayload, storePayload, textStaysInline } from '../storage/payloads.ts';
 import { currentBranch, unrecorded } from '../inference.ts';
@@ -46,6 +45,11 @@ import type { RunEnvironment } from '../execution/run-environment.ts';
 import { withSignal } from '../execution/run-signal.ts';
 import type { RunSpending, SpendingStep } from '../spending/run-spending.ts';
 import { decodeValue, encodeValue, readableValue } from '../storage/values.ts';
+import {
+  hasPositionalSteps,
+  positionalKey,
+  retryAsSeparateSteps,
+} from '../../../../migrations/features/fleet/engine/positional-steps.ts';
 
 const LEDGER_CHARS_MAX = 4_096; // for the result of one step
 const LEDGER_RESULTS_MAX = 32;
@@ -89,7 +93,7 @@ interface StepPlan extends StepOptions {
   readonly retry: RetryPolicy | null;
   /** The asynchronous context of the step's caller. Later attempts are started by the runtime, outside that context. */
   readonly caller: AsyncResource;
-  /** Under the older record format: the failed attempts that are stored as earlier operations. */
+  /** The failed attempts that `retryAsSeparateSteps` has stored as operations of their own. */
   readonly earlierFailures?: number;
 }
 
@@ -207,11 +211,12 @@ export class StepRunner {
       ...options,
     };
 
-    const retriesInPlace = this.#options.payload.named === true || compensation !== undefined || item !== undefined;
+    const retriesInPlace = !hasPositionalSteps(this.#options.payload) || compensation !== undefined || item !== undefined;
     if (retry === null || retriesInPlace) return this.#start(plan, branch, compensation);
-    const result = this.#startWithSleeps(plan, retry, 0);
-    result.catch(() => {}); // the handler may never await it
-    return result;
+    return retryAsSeparateSteps(retry, {
+      start: (own, earlierFailures) => this.#start({ ...plan, retry: own, earlierFailures }),
+      backOff: (failures, error) => this.#options.sleep(pauseBeforeRetry(plan.idempotencyKey, retry, failures, error)!),
+    });
   }
 
   /**
@@ -262,8 +267,8 @@ export class StepRunner {
     const { idempotencyKey, payload, execution } = this.#options;
     const stableName = name === tool?.stepName ? tool.name : name;
     const label = `${stableName.replaceAll(/[^\w.-]/g, '_').slice(0, 32)}${compensation === undefined ? '' : '~abort'}`;
-    if (payload.named !== true && compensation === undefined && item === undefined) {
-      return `${idempotencyKey}/${execution.started.size}-${label}`;
+    if (hasPositionalSteps(payload) && compensation === undefined && item === undefined) {
+      return positionalKey(idempotencyKey, execution, label);
     }
     const place = item === undefined ? branch : `k${item.id}${compensation === undefined ? '' : `.${compensation.item!.index}`}`;
     const qualifier = tool === undefined ? place : placeInTool(tool, branch);
@@ -278,21 +283,6 @@ export class StepRunner {
     const { payload, execution } = this.#options;
     const salt = payload.repeat === undefined ? undefined : execution.log.salt(operation, payload.repeat);
     return salt === undefined ? plan : { ...plan, idempotencyKey: `${plan.idempotencyKey}~${salt.slice(-12)}` };
-  }
-
-  /**
-   * Retries a step of a message that started under the older record format. There, each attempt and each backoff is a separate
-   * operation in the step log.
-   */
-  #startWithSleeps(plan: StepPlan, retry: RetryPolicy, failures: number): Promise<unknown> {
-    if (failures + 1 >= retry.triesMax) {
-      return this.#start({ ...plan, retry: { ...retry, triesMax: 1 }, earlierFailures: failures });
-    }
-    return this.#start({ ...plan, retry: null, earlierFailures: failures }).catch(async (error: unknown) => {
-      if (isFinal(error)) throw error;
-      await this.#options.sleep(pauseBeforeRetry(plan.idempotencyKey, retry, failures, storedError(error))!);
-      return this.#startWithSleeps(plan, retry, failures + 1);
-    });
   }
 
   #start(plan: StepPlan, branch?: string | null, at?: Pick<Operation, 'at' | 'item'>): Promise<unknown> {

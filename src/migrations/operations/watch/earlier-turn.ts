@@ -1,17 +1,22 @@
 /**
- * Ends a ticket's turn that an earlier release had begun. Its stored steps are read back in their order, and none that is
+ * Ends a ticket's turn that release 0.3.0 had begun. Its stored steps are read back in their order, and none that is
  * unfinished is carried out, because the next turn decides afresh. The exception is a round, whose request may have been sent:
  * it is recorded, so that it is not paid for twice.
  */
-import type { AgentContext } from '../../features/fleet/engine/index.ts';
-import { runServices } from '../../features/fleet/engine/execution/context-services.ts';
-import { firstRound, roundForComments } from './feedback.ts';
-import { Changed } from './messages.ts';
-import type { Observation } from './observation.ts';
-import type { RoundAction } from './rules.ts';
-import { type Round, type TicketState, withHandled } from './ticket-state.ts';
+import type { AgentContext } from '../../../features/fleet/engine/index.ts';
+import { runServices } from '../../../features/fleet/engine/execution/context-services.ts';
+import { firstRound, roundForComments } from '../../../operations/watch/feedback.ts';
+import { Changed } from '../../../operations/watch/messages.ts';
+import type { Observation } from '../../../operations/watch/observation.ts';
+import type { RoundAction } from '../../../operations/watch/rules.ts';
+import { type Round, type TicketState, withHandled } from '../../../operations/watch/ticket-state.ts';
 
 type Send = (state: TicketState, action: RoundAction) => Promise<Pick<Round, 'message' | 'key'>>;
+
+/** Call it before the turn's first step. It marks a new turn in its step log. */
+export function isEarlierTurn(ctx: AgentContext<TicketState>): boolean {
+  return !ctx.patched('merge-queue');
+}
 
 export async function endEarlierTurn(ctx: AgentContext<TicketState>, ticket: string, send: Send): Promise<TicketState> {
   let { state } = ctx;
@@ -38,7 +43,7 @@ export async function endEarlierTurn(ctx: AgentContext<TicketState>, ticket: str
   return state;
 }
 
-/** The round that the earlier release chose. It gave every comment to the agent, and its remarks had no place. */
+/** The round that 0.3.0 chose. It gave every comment to the agent, and its remarks had no place. */
 function earlierRound(state: TicketState, earlier: Observation, isForCi: boolean): RoundAction {
   const plain = { is: 'round', cause: '', handles: {} } as const;
   if (isForCi) {
