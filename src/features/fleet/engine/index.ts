@@ -213,6 +213,7 @@ export {
   type RecalledMemories,
   formatDay,
 } from './streams/model-messages.ts';
+export type { UserMemory } from './operations/user-memory.ts';
 export type { EmitOptions } from './client/send-options.ts';
 export type { PostgresClient, PostgresPool } from './transactions/types.ts';
 export { failRunningStep, noteStepInput, reserveInStep, hasRefusedOperation, runningStep } from './operations/step-runner.ts';

@@ -8,7 +8,7 @@ import { NonRetryableError } from '../../fleet/engine/open.ts';
 import { operationsAhead } from '../../fleet/engine/execution/run-log.ts';
 import type { ToolCall } from '../tool-step.ts';
 import { CLIENT_WAIT, type UiChunk } from './ui-chunks.ts';
-import { runState } from '../run-state.ts';
+import { type RunState, runState } from '../run-state.ts';
 
 /** What a page has passed to `addToolOutput`. */
 export type ClientResult = { readonly output: unknown } | { readonly errorText: string };
@@ -18,12 +18,16 @@ export function clientSignal(toolCallId: string, occurrence: number): string {
   return `client tool ${sha256Hex(JSON.stringify([toolCallId, occurrence])).slice(0, 32)}`;
 }
 
+interface State extends RunState {
+  clientTools?: ClientTools;
+}
+
 /** If the page was asked to run a call whose tool has changed or is gone since, returns a function that gets its output. */
 export function replayClientCall(
   ctx: Pick<AgentContext, 'message'>,
   { id, isOutdated }: ToolCall,
 ): (() => Promise<unknown>) | undefined {
-  const client = runState(ctx).clientTools;
+  const { clientTools: client }: State = runState(ctx);
   if (isOutdated !== true || client?.wasSent(id) !== true) return undefined;
   return async () => {
     const result = await client.result(id);
@@ -41,7 +45,8 @@ export class ClientTools {
 
   constructor(ctx: AgentContext) {
     this.#ctx = ctx;
-    runState(ctx).clientTools = this;
+    const state: State = runState(ctx);
+    state.clientTools = this;
   }
 
   /** Whether an earlier run has begun to wait for the output of this call. */
