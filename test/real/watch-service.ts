@@ -23,7 +23,7 @@ export const SLOWLY = { timeout: 180_000, interval: 200 };
 /** For conditions that start a process, here or in Gitea. */
 export const RARELY = { ...SLOWLY, interval: 1000 };
 
-export async function watched(name: string, settings = '', flags = '', files = {}, program = 'skein') {
+export async function watched(name: string, settings = '', flags = '', files = {}) {
   const site = await watchedRepository(await sharedGitea(), name);
   const project = scratchProject({ files: { 'agent.sh': AGENT, ...files } });
   const tokenFile = join(project.directory, '../secrets/token');
@@ -37,9 +37,8 @@ agents: { script: { command: 'sh agent.sh {prompt} ${tokenFile}', price: 1 } }\n
   execFileSync('sh', ['-ec', setUp], { cwd: project.directory, stdio: 'pipe' });
   mkdirSync(join(tokenFile, '..'));
   writeFileSync(tokenFile, site.bot.token);
-  const start = (skein = 'skein') =>
-    project.start(`SKEIN_FORGE_TOKEN_FILE=${tokenFile} exec ${skein} watch --agent script ${flags} >> ../log`);
-  const running = start(program);
+  const start = () => project.start(`SKEIN_FORGE_TOKEN_FILE=${tokenFile} exec skein watch --agent script ${flags} >> ../log`);
+  const running = start();
   const events = () =>
     jsonLines(readFileSync(join(project.directory, '../log'), { encoding: 'utf8', flag: 'a+' }).replace(/[^\n]*$/, ''));
   const statuses = (ticket: number) => events().filter((one) => one.ticket === String(ticket));

@@ -1,7 +1,3 @@
-import { execFile, execFileSync, spawnSync } from 'node:child_process';
-import { cpSync, symlinkSync } from 'node:fs';
-import { join } from 'node:path';
-import { promisify } from 'node:util';
 import * as openai from '@openai/agents';
 import * as ai from 'ai';
 import * as aiSdk from 'skein/ai-sdk';
@@ -10,18 +6,15 @@ import * as openaiAgents from 'skein/openai-agents';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { replayFlow } from '../../../src/features/fleet/engine/index.ts';
-import { RELEASES } from '../../releases.ts';
 import { newHome, opened } from '../fleet/running-fleets.ts';
 import { pendingApprovalId, lines, site } from './chat-client.ts';
 import { CASES, deployed, leaveWaiting, RELEASE_CASES } from './deploys.ts';
 import * as inline from './inline-tools.ts';
 import { modelServer } from './model-server.ts';
 import { aiModel, openaiRunner, QUICK, SDKS } from './sdks.ts';
+import { unpackHome } from './stored-homes.ts';
 
 const POLLING = { timeout: 60_000, interval: 10 };
-const RELEASE = RELEASES['0.4.0'];
-const CHECKOUT = join(import.meta.dirname, '../../..');
-const hasRelease = spawnSync('git', ['cat-file', '-e', RELEASE], { cwd: CHECKOUT }).status === 0;
 
 const results = ({ messages }) => messages.filter(({ role }) => role === 'tool').map(({ content }) => content);
 const shop = (agent, home) => opened(fleet({ name: 'shop', agents: [agent] }), home && { home });
@@ -40,15 +33,6 @@ function desk() {
     refused.add(question);
     return { status: 429 };
   };
-}
-
-async function underRelease(home, url, program = 'deploys.ts') {
-  const release = newHome();
-  execFileSync('sh', ['-c', `git archive ${RELEASE} src package.json | tar -x -C "$0"`, release], { cwd: CHECKOUT });
-  symlinkSync(join(CHECKOUT, 'node_modules'), join(release, 'node_modules'));
-  for (const file of [program, 'sdks.ts']) cpSync(join(import.meta.dirname, file), join(release, file));
-  const args = ['--conditions=skein-source', program, home, url];
-  return JSON.parse((await promisify(execFile)(process.execPath, args, { cwd: release })).stdout);
 }
 
 async function expectContinued(start, cases) {
@@ -91,9 +75,9 @@ async function expectContinued(start, cases) {
 
 it('a turn that waits for approval continues after each kind of deploy', () => expectContinued(leaveWaiting, CASES));
 
-it.skipIf(!hasRelease)('a turn that waits under release 0.4.0, from the git history, continues after each kind of deploy', () =>
-  expectContinued((home, url) => underRelease(home, url), RELEASE_CASES),
-);
+// The fixture is what `leaveWaiting` left under release 0.4.0.
+it('a turn that waits under release 0.4.0 continues after each kind of deploy', () =>
+  expectContinued((home) => unpackHome('deploys-0.4.0', home), RELEASE_CASES));
 
 async function expectInlineContinued(start, skippedResult) {
   const call = (...names) => ({ calls: names.map((name) => [name, { order: 'A' }]) });
@@ -135,10 +119,9 @@ async function expectInlineContinued(start, skippedResult) {
 it('a turn continues after a deploy changes a tool with inner steps', () =>
   expectInlineContinued(inline.leaveWaiting, 'clerk done'));
 
-it.skipIf(!hasRelease)(
-  'a turn that waits under release 0.4.0, from the git history, continues after a deploy changes a tool with inner steps',
-  () => expectInlineContinued((home, url) => underRelease(home, url, 'inline-tools.ts'), 'has run, but'),
-);
+// The fixture is what `inline.leaveWaiting` left under release 0.4.0, without maps: it stored nothing that tells whose a map is.
+it('a turn that waits under release 0.4.0 continues after a deploy changes a tool with inner steps', () =>
+  expectInlineContinued((home) => unpackHome('inline-tools-0.4.0', home), 'has run, but'));
 
 describe.each(SDKS)('with $name', ({ chatAgent }) => {
   it('a tool call refused because a deploy changed its schema stays refused in later replays, with toolSteps off for the tool', async () => {

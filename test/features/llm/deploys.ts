@@ -1,7 +1,4 @@
-/**
- * Chat agents before and after a deploy. Each looks an order up, and then waits for the approval of a refund. As a program, this
- * file leaves a waiting turn of each in a state directory, so that an earlier release can run it.
- */
+/** Chat agents before and after a deploy. Each looks an order up, and then waits for the approval of a refund. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import * as openai from '@openai/agents';
 import * as aiSdk from 'skein/ai-sdk';
@@ -114,8 +111,4 @@ export async function leaveWaiting(home, url, cases) {
   while ((await app.approvals()).length + (await app.deadLetters()).length < cases.length) await sleep(50);
   await app.close();
   return ids;
-}
-
-if (process.argv[1] === import.meta.filename) {
-  console.log(JSON.stringify(await leaveWaiting(process.argv[2], process.argv[3], RELEASE_CASES)));
 }

@@ -1,7 +1,4 @@
-/**
- * Chats whose tool `clerk` starts operations of its own, before and after a deploy. As a program, this file leaves a waiting turn of
- * each in a state directory, so that an earlier release can run it.
- */
+/** Chats whose tool `clerk` starts operations of its own, before and after a deploy. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import * as openai from '@openai/agents';
 import * as ai from 'ai';
@@ -75,9 +72,4 @@ export async function leaveWaiting(home, url, text = 'map') {
   await app.drain();
   await app.close();
   return { ids, keys };
-}
-
-// Release 0.4.0 stored nothing that tells whose a map is.
-if (process.argv[1] === import.meta.filename) {
-  console.log(JSON.stringify(await leaveWaiting(process.argv[2], process.argv[3], 'no map')));
 }

@@ -1,4 +1,4 @@
-/** A chat on a model with a list price, which release 0.5.0 can run too. As a program, it answers one chat and then sends 100. */
+/** A chat on a model with a list price. As a program, it answers one chat and then sends 100. */
 import { createOpenAICompatible } from '@ai-sdk/openai-compatible';
 import * as openai from '@openai/agents';
 import * as aiSdk from 'skein/ai-sdk';

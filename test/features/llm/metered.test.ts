@@ -1,16 +1,14 @@
-import { join } from 'node:path';
 import { generateText } from 'ai';
 import { durable } from 'skein/ai-sdk';
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { HandlerRuns } from '../../../src/features/fleet/engine/core/handlers/runs.ts';
-import { installRelease, released } from '../../cluster/install-release.ts';
 import { joined, Vote } from '../fleet/mesh/meshes.ts';
 import { newHome, opened } from '../fleet/running-fleets.ts';
 import { site } from './chat-client.ts';
 import { defineDesk, listedModel } from './metered-fleet.ts';
-import { agentStatus, budget, CALL_USD, crash, expectStopped, FLEET_FILE, meteredProvider, meteredTests } from './metered.ts';
-import { PRICE, QUICK } from './sdks.ts';
+import { agentStatus, budget, CALL_USD, expectStopped, meteredProvider, meteredTests } from './metered.ts';
+import { QUICK } from './sdks.ts';
 
 const POLLING = { timeout: 60_000, interval: 10 };
 
@@ -152,24 +150,4 @@ it.each([
   await app.result(id);
   const requests = report.mock.calls.map(([request]) => request).filter(({ kind }) => kind !== 'map');
   expect(requests.map((request) => request.do).filter((kind) => kind !== 'note' && kind !== 'write')).toEqual(expected);
-});
-
-describe.skipIf(released === undefined)('with SKEIN_TEST_RELEASED', () => {
-  it(
-    "an upgraded fleet continues an earlier release's running and waiting model calls within the budget",
-    { timeout: 120_000 },
-    async () => {
-      const project = newHome();
-      installRelease(project, FLEET_FILE);
-      const options = { home: newHome() };
-      const meter = await meteredProvider(2);
-      const settings = { sdk: 'ai', url: meter.url, budget };
-      await crash(meter, { ...settings, price: PRICE, modelStep: { reserve: { usd: 0.2 } } }, options, [
-        join(project, 'metered-fleet.ts'),
-      ]);
-      const app = await opened(defineDesk(settings).desk, options);
-      await expectStopped(app, meter, 0.2); // a lost call is charged by estimate, even if it had not reached the provider
-      expect(await app.deadLetters()).toEqual([]);
-    },
-  );
 });

@@ -10,7 +10,7 @@ const POLLING = { timeout: 60_000, interval: 10 };
 
 export const CALL_USD = 0.0675;
 export const budget = { usd: 1 };
-export const FLEET_FILE = join(import.meta.dirname, 'metered-fleet.ts');
+const FLEET_FILE = join(import.meta.dirname, 'metered-fleet.ts');
 const OUTPUT_USD = 0.0075;
 const ANSWER = `${'x'.repeat(499)} `.repeat(4);
 const usage = { prompt_tokens: 20_000, completion_tokens: 500, total_tokens: 20_500 };
@@ -47,8 +47,8 @@ export async function expectStopped(app, meter, tolerance = 0.02) {
 }
 
 /** Runs `metered-fleet.ts`, and kills it while calls hang. */
-export async function crash(meter, settings, openOptions, program = [FLEET_FILE]) {
-  const child = spawn(process.execPath, [...program, JSON.stringify([settings, openOptions])], {
+async function crash(meter, settings, openOptions) {
+  const child = spawn(process.execPath, [FLEET_FILE, JSON.stringify([settings, openOptions])], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   onTestFinished(() => void child.kill('SIGKILL'));
