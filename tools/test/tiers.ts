@@ -146,8 +146,8 @@ export const LONG: readonly string[] = [
 export const INTEROP_ONLY: readonly string[] = [
   // Matrices of versions, languages and SDKs.
   'test/features/llm/sdk-versions.test.ts',
-  'test/cluster/{chat,mesh}-upgrade.test.ts',
-  'test/real/{watch-upgrade,same-test-file,member-lifecycle}.test.ts',
+  'test/cluster/mesh-upgrade.test.ts',
+  'test/real/{watch-restore,same-test-file,member-lifecycle}.test.ts',
   // Long chaos runs.
   'test/chaos/cluster/{faults,failover/failover}.test.ts',
   'test/chaos/{interrupted,kill,liars,memory-relay,mesh-anywhere,mesh-members,mesh-scale}.test.ts',
