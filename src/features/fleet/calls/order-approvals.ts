@@ -87,8 +87,7 @@ function signedBytes(order: trading.Route, claims: Omit<trading.Approval, 'signa
 
 function readSeed(ctx: Pick<AgentContext, 'runtime'>): Promise<Uint8Array> {
   const seed = fleetServices(ctx)?.approvalSeed;
-  if (seed === undefined)
-    throw asFinal(new InvalidOptionError('approvalKey needs a fleet: test this agent with simulateFleet()'));
+  if (seed === undefined) throw asFinal(new InvalidOptionError('approvalKey needs a fleet that is open or simulated'));
   return seed();
 }
 
