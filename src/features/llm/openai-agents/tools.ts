@@ -12,7 +12,7 @@ import type {
 import { parseJson } from '../../../core/kernel/parse-json.ts';
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import { asFinal } from '../../fleet/engine/failures.ts';
-import { hasMarker } from '../../fleet/engine/execution/run-hooks.ts';
+import { hasMarker } from '../../fleet/engine/execution/run-log.ts';
 import { type Decision, operationsAhead } from '../../fleet/engine/execution/run-log.ts';
 import { hasRefusedOperation, runningStep } from '../../fleet/engine/operations/step-runner.ts';
 import type { DurableCalls, ToolCall } from '../durable-calls.ts';
@@ -196,7 +196,7 @@ export class DurableTools {
     const isNeededNow = stored?.isPreceded !== false && (await tool.needsApproval(run, input as never, id));
     const needsApproval = stored?.wasAsked ?? (isQueued || isNeededNow);
     this.#open.set(id, { needsApproval, isStored });
-    if (needsApproval || this.#scope.isLegacy) return true;
+    if (needsApproval || this.#scope.predatesGuardrailSteps) return true;
     return !(await this.#authorize(call, false)).allowed;
   }
 

@@ -36,6 +36,7 @@ import type { ReplayObserver } from '../execution/replay-check.ts';
 import { lintHandlers } from '../testing/replay-lint.ts';
 import type { FlowServices } from '../execution/run-services.ts';
 import { joinSlices } from '../storage/thread-queries.ts';
+import type { HandlerServices } from '../execution/context-services.ts';
 
 const WARNINGS_REMEMBERED = 1_000;
 
@@ -48,8 +49,7 @@ const OUTPUT_CONCURRENCY = 8;
 export interface FlowInternals {
   /** The fleet's name. */
   readonly fleet: string;
-  /** Returns the members to add to a handler's context or to replace in it. */
-  readonly extendContext?: FlowServices['extendContext'];
+  readonly services?: HandlerServices | undefined;
   /** Contracts that every agent may emit without listing them. */
   readonly systemOutputs?: readonly Contract[] | undefined;
   /** The `idleStateMs` of the fleet's retention. */
@@ -111,7 +111,7 @@ export interface FlowEngine {
 
 /** Builds a flow's description, and lints its handlers. `address` is the address of the flow's host. */
 export function describeFlow(options: FlowDefinition & FlowInternals, address: string): FlowDescription {
-  const { name, inputs, outputs, slo, budget, keepOutputs, keepResultsMs, fleet, extendContext, onOutput, onEvent } = options;
+  const { name, inputs, outputs, slo, budget, keepOutputs, keepResultsMs, fleet, services, onOutput, onEvent } = options;
   const owner = `flow ${name}`;
   const agents = planAgents(options);
   const plan: FlowPlan = { agents: agents.map((one) => one.plan), inputs: [...inputs], outputs: [...outputs] };
@@ -172,7 +172,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
               )
           : undefined,
         readThreads: (query) => joinSlices((from) => (options.cluster ?? client.access).threads(query, from)),
-        extendContext,
+        services,
         replayRules,
         transactionOwner: {
           fleet,
@@ -181,10 +181,6 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
         },
         isolate: options.isolate,
         isHeld: options.isHeld,
-        mayOffload: options.mayOffload,
-        mayShareValues: options.mayShareValues,
-        hasToolKeys: () => options.cluster?.hasToolKeys() ?? true,
-        hasWorkIds: () => options.cluster?.hasWorkIds() ?? true,
       });
 
       const client: FlowClient = new FlowClient(

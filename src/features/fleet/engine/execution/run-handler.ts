@@ -49,12 +49,19 @@ import { asFinal, isFinal, showsOutage, storedError } from '../failures.ts';
 import { currentBranch } from '../inference.ts';
 import { bindToItem, type MapItem, placeInTool } from '../operations/map-items.ts';
 import { MessageOperations } from '../operations/message-operations.ts';
-import { type Meter, meters } from '../operations/meter.ts';
+import type { Meter } from '../operations/meter.ts';
 import { offlineLink } from '../testing/offline.ts';
 import { deterministicHex, Operations, splitIntoParts } from '../operations/operations.ts';
 import { acceptPayload, staysInline, storePayload } from '../storage/payloads.ts';
-import { beforeReturn, inputPreparers } from './run-hooks.ts';
-import { contextItems, executions } from './run-log.ts';
+import { Closers } from './closers.ts';
+import {
+  AGENT_SERVICES,
+  type AgentServices,
+  agentServices,
+  attachRunServices,
+  type RunServices,
+  type ServedRuntime,
+} from './context-services.ts';
 import { Publisher } from '../streams/publisher.ts';
 import { trackWrappedCalls } from '../operations/race.ts';
 import { ReplayCheck } from './replay-check.ts';
@@ -73,8 +80,9 @@ import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
 import { describeLeftovers, guardMethod } from './unawaited.ts';
 import { decodeValue, encodeValue } from '../storage/values.ts';
 import { hasThreads } from '../core/threads.ts';
-import { runThreads } from '../storage/thread-queries.ts';
 import { CausedWork, type WorkContract, workKey } from './work-ids.ts';
+import { hasPositionalSteps } from '../../../../migrations/features/fleet/engine/positional-steps.ts';
+import { readFormerState } from '../../../../migrations/features/fleet/engine/former-state.ts';
 
 /** How many step names of a run are listed in the ledger. */
 const AUDITED_STEPS_MAX = 100;
@@ -94,28 +102,29 @@ interface Definition {
 
 /** Runs a handler, or continues one that is suspended in memory. Rejects with an `ActivityError`. */
 export async function runHandler(agent: Definition, payload: AgentPayload, io: RunIo, flow?: FlowServices): Promise<RunOutcome> {
-  const closers: (() => Promise<void>)[] = [];
+  let closers: Closers | undefined;
   try {
-    const runtime = flow?.runtime ?? createAgentRuntime(agent.plan, (close) => void closers.push(close));
+    const runtime = flow?.runtime ?? createAgentRuntime(agent.plan, { fleet: io.services, closers: (closers = new Closers()) });
     return await (flow?.suspended?.resume(payload, io, flow) ?? new HandlerRun(agent, payload, io, flow).run(runtime));
   } catch (error) {
     throw toActivityError({ is: 'threw', error });
   } finally {
-    if (closers.length > 0) await Promise.allSettled(closers.map(async (close) => await close()));
+    if (closers !== undefined) await closers.close();
   }
 }
 
 export function createAgentRuntime(
   { name, outputs, offers = [], budget, perKey, maxCostUsd }: FlowAgent,
-  onClose: AgentRuntime['onClose'],
+  services: AgentServices,
   flowBudget?: Budget,
-): AgentRuntime {
+): ServedRuntime {
   return {
     name,
     outputs,
     offers,
     hasDollarBudget: (maxCostUsd ?? budget?.usd ?? perKey?.budget?.usd ?? flowBudget?.usd) !== undefined,
-    onClose,
+    onClose: (close) => void services.closers.add(close),
+    [AGENT_SERVICES]: services,
   };
 }
 
@@ -162,7 +171,7 @@ class HandlerRun implements SuspendedRun {
   #environment: RunEnvironment;
   #link: StepLink;
   #storedState: StoredState = NO_STATE;
-  /** Whether the state was read from the key that an older record format used, and has to move. */
+  /** Whether `readFormerState` has found the state, which then has to move. */
   #isFormerState = false;
   #newState: Json | undefined = undefined;
   readonly #spending: RunSpending;
@@ -201,8 +210,7 @@ class HandlerRun implements SuspendedRun {
     const execution: Execution = new Execution(this.#link, io.signal, {
       handler: agent.handler,
       canSuspend,
-      hasToolKeys: flow?.hasToolKeys() === true,
-      isNamed: payload.named === true,
+      isNamed: !hasPositionalSteps(payload),
       idempotencyKey,
       pause,
       replayCheck: this.#replayCheck,
@@ -245,12 +253,20 @@ class HandlerRun implements SuspendedRun {
 
     const isReplayOnly = compensating === true || io.isCheck === true;
     const cancelled = isReplayOnly ? new AbortController() : null;
-    const ctx = this.#context(data, state, runtime, cancelled?.signal);
+    const services: RunServices = {
+      execution: this.#execution,
+      meter: this.#plan.isMetered === true ? this.#meter() : undefined,
+      threads:
+        flow !== undefined && hasThreads(this.#plan)
+          ? { read: flow.readThreads, flush: () => this.#publisher.flush() }
+          : undefined,
+    };
+    const ctx = this.#context(data, state, runtime, services, cancelled?.signal);
     const callHandler = (): unknown => this.#agent.handler(data as never, ctx as never);
-    const prepare = inputPreparers.get(ctx.message);
+    const prepare = agentServices(ctx).fleet?.prepareInput(ctx);
     const handler = prepare === undefined ? callHandler : (): unknown => prepare().then(callHandler);
     if (cancelled !== null) return this.#finish(await this.#execution.run(() => this.#compensate(handler, cancelled)));
-    return this.#finish(await this.#execution.run(handler, () => beforeReturn.get(ctx.message)?.()));
+    return this.#finish(await this.#execution.run(handler, () => services.beforeReturn?.()));
   }
 
   /**
@@ -337,12 +353,13 @@ class HandlerRun implements SuspendedRun {
    * Loads the state of the message's ordering key. In a run without a host, the payload carries it in `stateParts` or `memory`.
    */
   async #readState(): Promise<unknown> {
-    const { stateOf, formerStateOf, stateParts, memory } = this.#payload;
+    const { stateOf, stateParts, memory } = this.#payload;
     const { flow, blobs } = this.#environment;
     let parts = stateParts ?? (stateOf === undefined ? undefined : await flow?.readState(stateOf).catch(throwInterrupted));
-    if (parts?.length === 0 && formerStateOf !== undefined && flow !== undefined) {
-      parts = await flow.readState(formerStateOf).catch(throwInterrupted);
-      this.#isFormerState = parts.length > 0;
+    if (parts?.length === 0 && flow !== undefined) {
+      const former = await readFormerState(this.#payload, flow).catch(throwInterrupted);
+      this.#isFormerState = former !== null;
+      parts = former ?? parts;
     }
     if (parts !== undefined) this.#storedState = await readState(blobs, parts, this.#stateName);
     const { text } = this.#storedState;
@@ -356,7 +373,13 @@ class HandlerRun implements SuspendedRun {
   }
 
   /** Builds the handler's context. `cancelled` replaces its abort signal while the handler is only replayed. */
-  #context(data: Json, state: unknown, runtime: AgentRuntime, cancelled: AbortSignal | undefined): AgentContext {
+  #context(
+    data: Json,
+    state: unknown,
+    runtime: AgentRuntime,
+    services: RunServices,
+    cancelled: AbortSignal | undefined,
+  ): AgentContext {
     const operations = this.#operations;
     const { message, now, attempt } = this.#payload;
     const { io, flow } = this.#environment;
@@ -453,10 +476,11 @@ class HandlerRun implements SuspendedRun {
       idempotencyKey: this.#idempotencyKey,
       runtime,
     } as Omit<AgentContext, 'signal'>;
+    attachRunServices(fields.message, services);
 
     const itemContext = (item: MapItem): AgentContext => {
       const ctx = this.#completeContext({ ...bindToItem(fields, item), idempotencyKey: this.#itemKey(item) }, signal);
-      contextItems.set(ctx, item);
+      (services.items ??= new WeakMap()).set(ctx, item);
       return ctx;
     };
     return this.#completeContext({ ...fields }, signal);
@@ -476,17 +500,11 @@ class HandlerRun implements SuspendedRun {
     const { io, flow } = this.#environment;
     const ctx: AgentContext = withSignal(fields, signal);
     this.#replayCheck.observer?.onContext(ctx);
-    if (flow !== undefined && hasThreads(this.#plan)) {
-      runThreads.set(ctx.message, { read: flow.readThreads, flush: () => this.#publisher.flush() });
-    }
-    executions.set(ctx.message, this.#execution);
-    // `meters` is where a metered agent's handler looks up its `Meter`, by its context.
-    if (this.#plan.isMetered === true) meters.set(ctx, this.#meter());
+    const { instance } = flow ?? io;
+    if (instance !== undefined) Object.assign(ctx, { instance });
 
-    const extend = flow?.extendContext ?? io.extendContext;
-    if (extend === undefined) return ctx;
-    const added = extend(ctx, this.#plan, (task) => void this.#beforeCommit.push(task));
-    trackWrappedCalls(this.#execution, Object.assign(ctx, added));
+    const added = agentServices(ctx).fleet?.methods(ctx, this.#plan, (task) => void this.#beforeCommit.push(task));
+    if (added !== undefined) trackWrappedCalls(this.#execution, Object.assign(ctx, added));
     return ctx;
   }
 
@@ -515,7 +533,7 @@ class HandlerRun implements SuspendedRun {
     const declared = outputs.find(({ type }) => type === contract.type);
     if (declared === undefined) throw new InvalidDataError(findUndeclared(this.#plan, contract.type)!);
     const accepted = acceptPayload(data, `the ${contract.type} emitted by ${name}`, declared);
-    const isChosen = contract.workId !== undefined && this.#environment.flow?.hasWorkIds() === true;
+    const isChosen = contract.workId !== undefined && this.#environment.flow !== undefined;
     const workId = isChosen ? contract.workId : this.#causedWork?.next('emit', declared, [accepted])[0];
     this.#emitted.push({
       contract: declared,
@@ -533,8 +551,6 @@ class HandlerRun implements SuspendedRun {
     return {
       isReal: this.#environment.flow?.isSimulated === false,
       reservation: async () => (await this.#environment.flow?.reservationOf(this.#payload.message.id)) ?? null,
-      storedOperations: () =>
-        [...this.#execution.log.operations].toSorted(([a], [b]) => a - b).map(([, operation]) => operation.name),
       checkpoint: async (value, spend, notes, details = {}) => {
         const { blobs, flow } = this.#environment;
         const encoded = encodeValue(value, this.#stateName);

@@ -100,7 +100,7 @@ export function replayFlow(options: ReplayFlowOptions): Promise<FlowReplayed> {
 /** `replayFlow` with `services`, which are what a fleet adds to the context of its handlers. */
 export async function replayWith(
   options: ReplayFlowOptions,
-  services: Pick<RunIo, 'extendContext' | 'systemOutputs' | 'strictReplay'>,
+  services: Pick<RunIo, 'services' | 'systemOutputs' | 'strictReplay'>,
 ): Promise<FlowReplayed> {
   refuseRemovedOptions('replayFlow', 'replay', options);
   checkOptions<ReplayFlowOptions>('replayFlow', options, {
