@@ -142,7 +142,6 @@ export const SECTIONS: readonly Section[] = [
         '`unshare`, `bwrap` or (for tests) `sandbox-runtime`: use only this sandbox back end on Linux. `none`: act as a machine without a sandbox, on any system, so that agents and checks need `--no-sandbox`',
         'the first that works',
       ],
-      ['SKEIN_REVIEWER_TESTS', '`false` has a reviewer agent only read the change, and write no tests', '`true`'],
       ['SKEIN_KEEP_AWAKE', '`false` lets an idle Mac sleep during a run', '`true`'],
       ['PATH', 'Where agents and checks are found. Relative entries and `node_modules/.bin` entries are ignored'],
     ],

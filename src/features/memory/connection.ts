@@ -84,41 +84,29 @@ export async function connectMemory(given: MemoryConnectionOptions): Promise<Mem
   const agent = operatingAgent(checked);
   const { agent: _, ...location } = checked;
   const access = await reachMemory(location, IDLE_MS);
-  const request = async <T>(contract: Contract<T>, data: T): Promise<string> => {
-    const answer = await access.say(contract, data, agent);
-    if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
-    return answer.id!;
-  };
-  const asAgent = (method: string, caller: MemoryCaller = {}): MemoryCaller => {
+  // `facts.map(memory.learn)` passes an index in place of the caller.
+  const asAgent = (method: string, given: MemoryCaller | number = {}): MemoryCaller => {
+    const caller = typeof given === 'number' ? {} : given;
     checkCaller(method, caller);
     return { ...caller, agent: caller.agent ?? agent };
   };
   // The key makes a write that is repeated on a new holder take effect once.
-  const asWriter = (method: string, caller: MemoryCaller): MemoryCaller => ({
-    ...asAgent(method, caller),
-    idempotencyKey: caller.idempotencyKey ?? randomUUID(),
-  });
-  // A write without a caller uses `say`, which a holder of an earlier release supports too. Such a holder refuses the others.
+  const asWriter = (method: string, given?: MemoryCaller): MemoryCaller => {
+    const caller = asAgent(method, given);
+    return { ...caller, idempotencyKey: caller.idempotencyKey ?? randomUUID() };
+  };
   return {
     agent,
     forUser: (user) => createUserMemory(user, (method, args) => access.callForUser({ agent, user }, method, args)),
-    learn: async (content, caller) =>
-      isCaller(caller) ? access.learn(content, asWriter('learn', caller)) : request(memory.LearnIntent, content),
+    learn: async (content, caller) => access.learn(content, asWriter('learn', caller)),
     async revise(id, content, caller) {
-      if (isCaller(caller)) await access.revise(id, content, asWriter('revise', caller));
-      else await request(memory.ReviseIntent, { ...content, id });
+      await access.revise(id, content, asWriter('revise', caller));
     },
-    recall: async (query, caller) => access.recall(query, isCaller(caller) ? asAgent('recall', caller) : { agent }),
-    buildContext: async (query, caller) =>
-      access.buildContext(query, isCaller(caller) ? asAgent('buildContext', caller) : { agent }),
+    recall: async (query, caller) => access.recall(query, asAgent('recall', caller)),
+    buildContext: async (query, caller) => access.buildContext(query, asAgent('buildContext', caller)),
     erase: access.erase,
     close: access.close,
   };
-}
-
-/** `facts.map(memory.learn)` passes an index in place of the caller. */
-function isCaller(caller: MemoryCaller | undefined): caller is MemoryCaller {
-  return caller !== undefined && typeof caller !== 'number';
 }
 
 /**

@@ -51,7 +51,7 @@ export { MemoryRefused } from './errors.ts';
 export { AUTHOR, type MemoryIdentity, memoryIdentity } from './keys.ts';
 export { committedRecords, dropScope, forgetMemory, rekeyMemory } from './maintenance.ts';
 export { isOtherAgentsScope, personAgent } from './names.ts';
-export type { MemoryOptions, MemoryPlan } from './options.ts';
+export type { MemoryOptions } from './options.ts';
 export { type Sharing, sharing } from './sync/sharing.ts';
 
 /**

@@ -39,8 +39,6 @@ export interface MemoryOptions {
    * the same `realm.seed` in their state directory.
    */
   readonly nats?: string | NatsPlace;
-  /** With false, `universal` syncs live only among instances of this agent, and not with its federations. Default: true. */
-  readonly federateUniversal?: boolean;
   /**
    * How many replicas a read or a write waits for. If too few respond in time, the call rejects with `MemoryRefused`. Default: it
    * waits for none.
@@ -102,9 +100,6 @@ export interface MemoryOptions {
 /** Validated options, with the default conflict rules filled in. */
 export type CheckedOptions = Omit<MemoryOptions, 'config'> & { readonly config?: Partial<MemoryConfig> };
 
-/** @deprecated Use `MemoryOptions`. */
-export type MemoryPlan = MemoryOptions;
-
 const duration = is.rule('a number of milliseconds', (value) => typeof value === 'number' && value >= 0);
 
 const CONFIG: OptionRules<MemoryConfig> = {
@@ -146,7 +141,6 @@ const RULES: OptionRules<MemoryOptions> = {
   config: is.shape<MemoryConfig>(CONFIG),
   retention: retentionRule,
   peers: is.oneOf('machine', 'none'),
-  federateUniversal: is.boolean,
   nats: (value, name) => (typeof value === 'string' ? is.text : is.object)(value, name), // `openHost` checks the fields
   consistency: is.shape<Consistency>({ read: aLevel, write: aLevel, timeoutMs: is.integer(1, 30_000) }),
   consensus: aGroup,

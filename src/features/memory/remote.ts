@@ -6,7 +6,7 @@
 import { createHash, randomUUID, timingSafeEqual } from 'node:crypto';
 import { join } from 'node:path';
 import { memory } from '../../core/contracts/index.ts';
-import { errorMessage, getField } from '../../core/kernel/index.ts';
+import { errorMessage } from '../../core/kernel/index.ts';
 import { askHost, type HostCommands } from '../../platform/host-commands.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import type { Memory } from './client/client.ts';
@@ -15,6 +15,7 @@ import { MemoryRefused } from './errors.ts';
 import { memoryAddress, hostIdFromAddress, resolvePassphrase } from './names.ts';
 import type { MemoryOptions } from './options.ts';
 import type { MemoryCaller } from './client/requests.ts';
+import { markedMethod, unmarkedMethod } from '../../migrations/features/memory/user-calls.ts';
 
 const IDENTIFY_MS = 30_000; // a large memory answers only once it has finished opening
 const ANSWER_MS = 600_000; // an erasure rewrites files
@@ -59,10 +60,6 @@ export const METHODS = [
   'agreement',
 ] as const;
 
-/** Marks a call that names an end user, so that a holder of an earlier release refuses it instead of ignoring the user. */
-const FOR_USER = ':user';
-const IGNORED_USER: ReadonlySet<string> = new Set(['erase', 'forget', 'recallRecords', 'conflicts', 'resolve', 'accept']);
-
 /** The write requests that can be sent to the memory actor remotely, through the method `say`. */
 const INTENTS: readonly Contract[] = [
   memory.LearnIntent,
@@ -105,9 +102,10 @@ export function callMemory(
   scrubbed: () => Promise<void> = async () => {},
 ): Promise<CallResult> {
   return opened.serve(async () => {
-    const name = METHODS.find((one) => one === method || `${one}${FOR_USER}` === method);
+    const requested = unmarkedMethod(method);
+    const name = METHODS.find((one) => one === requested);
     if (name !== undefined) return (opened[name] as (...given: readonly unknown[]) => unknown)(...args);
-    if (method === 'recallRecords' || method === `recallRecords${FOR_USER}`) {
+    if (requested === 'recallRecords') {
       const recalled = await opened.recall(args[0] as memory.RecallRequest, args[1] as MemoryCaller | undefined);
       return { ...recalled, records: recalled.found.map(({ id }) => opened.get(id)) };
     }
@@ -177,7 +175,7 @@ export async function findHolder(options: MemoryOptions, wanted = false): Promis
 
 /** Runs one call in the process that has the memory open. */
 export async function callHolder(options: MemoryOptions, name: string, args: readonly unknown[]): Promise<CallResult> {
-  const method = IGNORED_USER.has(name) && args.some((one) => getField(one, 'user') !== undefined) ? name + FOR_USER : name;
+  const method = markedMethod(name, args);
   const store = memoryStorePath(options);
   const proof = await proofFor(options);
   const sendRequest = async (request: object): Promise<CallResult> =>

@@ -50,10 +50,11 @@ import { vetReproduction, withDraft } from './verdict/reproduction/take-reproduc
 import { tryingReviewerTests } from './verdict/reviewer/try-tests.ts';
 import { screenedTake } from './verdict/screened-take.ts';
 import type { WorkTable, WorkTableOptions } from './activity-options.ts';
-import { programDirectories, relocating } from './goals/engine/goal-programs.ts';
+import { programDirectories } from './goals/engine/goal-programs.ts';
 import { failureText } from './verdict/core/failure-text.ts';
 import { findCompiledOutput, isHandWritten, parseLinguistAttributes } from './verdict/core/screening/hand-written.ts';
 import { agentScopes } from './agents/core/halted-agents.ts';
+import { relocating } from '../../migrations/features/run/goals/engine/program-paths.ts';
 
 export type { WorkTable };
 

@@ -58,7 +58,7 @@ export {
 } from './history/run-logs.ts';
 export { asUser } from './delivery/as-user.ts';
 export { hasRecordsHash, summarizeForFork, ledgerDiscrepancies, verifyRun } from './history/verify-records.ts';
-export { rebuildRunRecords } from './history/rebuilt-run.ts';
+export { rebuildFromLedger } from '../../migrations/features/run/history/rebuilt-run.ts';
 export { replayRunSession } from './history/replay.ts';
 export { type Credit, runCredit } from './history/reputation/credit.ts';
 export { keepHistory, listAgents, resetAgent, loadStandings, withReputations } from './history/reputation/reputation.ts';
@@ -103,7 +103,7 @@ export { learnLeftovers, learnPending } from './agents/context/learn-pending.ts'
 export { runsThatUsed } from './agents/context/pending-memories.ts';
 export { forgetRuns, rememberRuns } from './history/run-memory.ts';
 export { reproductionPatch } from './history/reproduction-patch.ts';
-export { storedOutput } from './history/stored-output.ts';
+export { storedOutput } from '../../migrations/features/run/history/stored-output.ts';
 export { RunTranscripts, type Transcript, type TranscriptEvent } from './history/transcripts.ts';
 export type { Goal, GoalPack, GoalPlan, GoalScene } from './goals/engine/goal-types.ts';
 export { checkChange } from './change-check/check-change.ts';

@@ -816,7 +816,7 @@ export interface ReplayReport {
   readonly commits: number;
   readonly inputs: number;
   readonly entries: number;
-  /** Set if all differences are in sessions that an earlier version of Skein recorded. Such differences are expected. */
+  /** Set if all differences are in sessions that were recorded under other decision rules than this build's. Such differences are expected. */
   readonly earlierVersion?: true;
   /** The first difference, or null if the replay matched. */
   readonly divergence: {

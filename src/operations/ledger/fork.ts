@@ -17,7 +17,7 @@ import { commitOnce } from '../../platform/commit-once.ts';
 import { refuse } from '../../platform/problem.ts';
 import { viewFromRecords } from '../../features/run/projection.ts';
 import { hasRecordsHash, summarizeForFork, ledgerDiscrepancies } from '../../features/run/history/verify-records.ts';
-import { rebuildRunRecords } from '../../features/run/history/rebuilt-run.ts';
+import { rebuildFromLedger } from '../../migrations/features/run/history/rebuilt-run.ts';
 import {
   journalGaps,
   isOfEarlierVersion,
@@ -29,8 +29,8 @@ import { replayRunSession } from '../../features/run/history/replay.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { runHostIdentity } from '../../features/run/work-host.ts';
 
-/** The result of `findReplayMismatch` if the replay diverges in a session that an earlier version of Skein recorded. */
-const EARLIER_VERSION = Symbol('replay cannot confirm what an earlier version recorded');
+/** The result of `findReplayMismatch` if the replay diverges in a session with another `RULES_VERSION`. */
+const OTHER_RULES = Symbol('replay cannot confirm what was recorded under other rules');
 
 /**
  * Rebuilds a run's records as of a ledger entry. It takes the records at the start of the entry's session, and applies every
@@ -76,15 +76,7 @@ export function stateAt(places: Places, repository: string, run: string, entry: 
     { ...incarnationLog, commits: incarnationLog.commits.filter(({ sequence }) => sequence <= commit) },
   ];
   const mismatch = findReplayMismatch(repository, run, sessionsUpToEntry, entries);
-  // An earlier version of Skein decided by other rules, so the failed replay proves nothing. Rebuild the records from what the
-  // ledger confirms instead. That gives null if this run is itself a fork, whose ledger lacks the earlier history.
-  if (mismatch === EARLIER_VERSION) {
-    const view = viewFromRecords(state);
-    const rebuilt = view === null ? [] : rebuildRunRecords(view, { entries: entries.slice(0, end), lives });
-    if (rebuilt !== null) return { ok: true, value: rebuilt };
-    const what = `run ${run} is a fork that an earlier version of Skein recorded: it can be forked only where it had stopped or finished`;
-    return refuse({ kind: 'refused', what, next: `skein explain TASK --run ${run} --trace` });
-  }
+  if (mismatch === OTHER_RULES) return rebuildFromLedger(run, state, { entries: entries.slice(0, end), lives });
   return mismatch === null ? { ok: true, value: state } : refuseLedgerMismatch(run, 'forked', [mismatch], 'replay');
 }
 
@@ -115,7 +107,7 @@ function findReplayMismatch(
   run: string,
   lives: readonly JournaledIncarnation[],
   entries: readonly LedgerEntry[],
-): string | typeof EARLIER_VERSION | null {
+): string | typeof OTHER_RULES | null {
   const incarnationLog = lives.at(-1)!;
   const commitWithoutInput = incarnationLog.commits.find(
     ({ inputs, writes }) => inputs.length === 0 && writes.some(({ room }) => room === work.WORK_ROOM),
@@ -124,7 +116,7 @@ function findReplayMismatch(
   const replayResult = replayRunSession(repository, run, incarnationLog, entries);
   if (replayResult.kind === 'refused') return `the journal no longer covers this entry: ${replayResult.gaps.join('; ')}`;
   if (replayResult.kind === 'diverged') {
-    if (isOfEarlierVersion(entries, incarnationLog.incarnation)) return EARLIER_VERSION;
+    if (isOfEarlierVersion(entries, incarnationLog.incarnation)) return OTHER_RULES;
     const { entry, what } = replayResult.divergence;
     return `at entry ${entry}, ${what} does not follow from the recorded inputs: it was changed, or written by another version of Skein`;
   }

@@ -9,14 +9,14 @@ import { POLICY_LEDGER } from '../../platform/policy/ledger.ts';
 import type { PrunePlan } from '../../core/ports/history.ts';
 import { StoreError } from '../../core/ports/store.ts';
 import { repositoryPlaces } from '../../runtime/embedded/places.ts';
-import { storeError } from '../../runtime/embedded/store/database.ts';
 import { fromHistory, onPruneThread, SqliteHistory } from '../../runtime/embedded/store/history/history.ts';
 import type { SweptBlobs } from '../../runtime/embedded/store/pruning/prune-blobs.ts';
-import { canShrink, pruneClosed, rebuildStore } from '../../runtime/embedded/store/pruning/prune-closed.ts';
+import { canShrink, pruneClosed } from '../../runtime/embedded/store/pruning/prune-closed.ts';
 import { readStoreStatus } from '../../runtime/embedded/store/reading.ts';
 import { awaitPruning, readLedgerLength, LIVE_BLOB_AGE_MS_MIN } from '../../runtime/embedded/store/pruning/retention.ts';
 import { hostStore, findLedgerStores } from './verify-all.ts';
 import { PolicyFiles } from '../../runtime/embedded/policy/files.ts';
+import { shrinkOldFile } from '../../migrations/operations/ledger/shrink-store.ts';
 
 export interface PruneOptions {
   readonly home: string;
@@ -146,19 +146,6 @@ async function pruneHost(name: string, path: string, witness: string, { before, 
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
     return { ...report, error: error.message };
-  }
-}
-
-/** Rebuilds a store from an earlier version, whose file cannot shrink in place. Returns why that failed, or null. */
-function shrinkOldFile(path: string, live: boolean): string | null {
-  if (live) {
-    return 'an earlier version created its file, which reuses the freed space; prune it once while it is stopped to shrink it';
-  }
-  try {
-    rebuildStore(path);
-    return null;
-  } catch (error) {
-    return `its file could not be rebuilt, and reuses the freed space: ${storeError(path, error).message}`;
   }
 }
 

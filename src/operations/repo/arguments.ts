@@ -8,21 +8,18 @@
 import type { work } from '../../core/contracts/index.ts';
 import { checkArgument, is, type OptionRule } from '../../core/kernel/options.ts';
 import type { Runs } from './types.ts';
+import type { LandOptions, PublishOptions, ResumeOptions, StartOptions } from '../../features/run/types.ts';
 
 type Method = { [K in keyof Runs]: Runs[K] extends (...args: never[]) => unknown ? K : never }[keyof Runs];
 
 const text = is.string;
 const maybeText = is.optional(is.nullable(is.string));
-const options = is.optional(is.object);
 const run = is.rule('a run number or a ledger name, as a string', (value) => typeof value === 'string' && !value.includes('\0'));
 const count = is.number(-Infinity);
 /** An amount of money in millionths of a US dollar, or null. */
 const micros = is.nullable(is.rule('a whole number from 0', (value) => Number.isSafeInteger(value) && (value as number) >= 0));
 const amount = is.optional(is.rule('a number', (value) => typeof value === 'number'));
-const pruneOptions: OptionRule = (value, name) => {
-  const { keep, days } = (value ?? {}) as { readonly keep?: unknown; readonly days?: unknown };
-  return is.object(value, name) ?? amount(keep, `${name}.keep`) ?? amount(days, `${name}.days`);
-};
+const pruneOptions = is.shape({ keep: amount, days: amount, dryRun: is.boolean });
 const haltRequest = is.shape({
   scope: is.required(text),
   level: is.required(is.oneOf('FROZEN', 'REDUCING', 'HALTED', 'KILLED')),
@@ -107,7 +104,7 @@ const runRequest: OptionRule = (value, name) => {
     is.optional(is.boolean)(given.rerun, `${name}.rerun`) ??
     is.optional(is.boolean)(given.sandbox, `${name}.sandbox`) ??
     failOn(given.failOn, `${name}.failOn`) ??
-    resolveOptions({ forge: given.forge }, name)
+    is.optional(forge)(given.forge, `${name}.forge`)
   );
 };
 const addOptions = is.optional(
@@ -122,22 +119,29 @@ const agentChoice: OptionRule = (value, name) => {
 
 const costDayFrom = is.oneOf('environment', 'skein.yaml');
 const failOn = is.optional(is.oneOf('open', 'none'));
-const resumeOptions: OptionRule = (value, name) =>
-  options(value, name) ?? failOn((value as { failOn?: unknown } | undefined)?.failOn, `${name}.failOn`);
-const resolveOptions = is.shape({
-  resolve: is.boolean,
-  costDayMax: micros,
-  onResolve: is.function,
-  forge: is.oneOf('github', 'gitlab', 'gitea'),
+const forge = is.oneOf('github', 'gitlab', 'gitea');
+const listen = is.nullable(count);
+const startOptions = is.shape<StartOptions>({
+  hooks: is.boolean,
+  by: text,
+  id: text,
+  caller: is.object,
+  record: is.boolean,
+  listen,
 });
-/** Checks only the known properties, because callers of earlier releases may pass additional ones. */
-const deliveryOptions: OptionRule = (value, name) => {
-  const { resolve, costDayMax, onResolve, forge } = (value ?? {}) as Readonly<Record<string, unknown>>;
-  return options(value, name) ?? resolveOptions({ resolve, costDayMax, onResolve, forge }, name);
-};
-
-const landOptions: OptionRule = (value, name) =>
-  deliveryOptions(value, name) ?? is.optional(text)((value as { message?: unknown } | undefined)?.message, `${name}.message`);
+const resumeOptions = is.shape<ResumeOptions>({ failOn, machines: is.listOf(text), listen, key: maybeText, by: text });
+const RESOLVE = { resolve: is.boolean, costDayMax: micros, costDayFrom, onResolve: is.function };
+const publishOptions = is.optional(is.shape<PublishOptions>({ ...RESOLVE, forge, remote: text, base: text }));
+const landOptions = is.shape<LandOptions>({
+  ...RESOLVE,
+  hooks: is.boolean,
+  message: text,
+  dryRun: is.boolean,
+  plan: text,
+  plansResolution: is.boolean,
+  by: text,
+});
+const since = is.oneOf('against');
 
 const draftOptions = is.shape({
   from: is.required(is.path),
@@ -187,12 +191,12 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
   prepare: { request: runRequest },
   draft: { request: runRequest, options: draftOptions },
   check: { options: is.optional(checkOptions) },
-  start: { prepared: is.object, options },
-  resume: { run, limits: is.object, options: resumeOptions },
+  start: { prepared: is.object, options: is.optional(startOptions) },
+  resume: { run, limits: is.object, options: is.optional(resumeOptions) },
   metrics: { run },
   read: { run },
-  verify: { run, options },
-  verifyAll: { against: maybeText, options },
+  verify: { run, options: is.optional(is.shape({ against: text, keys: text, since })) },
+  verifyAll: { against: maybeText, options: is.optional(is.shape({ since })) },
   prove: { run, entry: count },
   replay: { run },
   fork: { run, entry: count },
@@ -243,10 +247,10 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
     ),
   },
   open: { run, task: text },
-  land: { run, tasks: is.listOf(text), options: landOptions },
-  publish: { run, text: is.nullable(is.object), options: deliveryOptions },
-  publishTasks: { run, tasks: is.listOf(text), options: deliveryOptions },
-  drop: { run, options: is.object },
+  land: { run, tasks: is.listOf(text), options: is.optional(landOptions) },
+  publish: { run, text: is.nullable(is.object), options: publishOptions },
+  publishTasks: { run, tasks: is.listOf(text), options: publishOptions },
+  drop: { run, options: is.shape({ force: is.boolean }) },
   prune: { options: pruneOptions },
   agents: { configured: is.optional(is.listOf(agentChoice)) },
   resetAgent: { name: text },

@@ -70,7 +70,7 @@ export function prove(site: Site, run: string, entry: number): Promise<Outcome<E
     return refuse({
       kind: 'missing',
       what,
-      details: ['a run from an earlier version of Skein has proofs only after it is resumed'],
+      details: ['if the store of the run awaits a migration, it has proofs only after the run is resumed'],
       next: `skein verify ${run}`,
     });
   });

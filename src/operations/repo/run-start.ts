@@ -10,7 +10,6 @@ import { allocateRun, ensureBranch, openRepository } from '../../shared/workspac
 import { checkUserIdentity } from '../../shared/workspace/repository/user-commits.ts';
 import { mergeAllowances, NO_ALLOWANCES, raisedLimits } from '../../platform/default-limits.ts';
 import { writeCaller } from '../../features/run/caller.ts';
-import { asUser } from '../../features/run/delivery/as-user.ts';
 import { dismissedField } from '../../features/run/delivery/dismissals.ts';
 import type { LiveOptions } from '../../features/run/live-run.ts';
 import type { Machines } from '../../features/run/agents/remote/remote-workers.ts';
@@ -47,6 +46,7 @@ import { withFileBudget, withFileSettings } from './file-settings.ts';
 import { startOnce } from './start-once.ts';
 import { storedSandboxProblem } from './stored-sandbox.ts';
 import { withinDailyBudget, withRecordedSpending } from './daily-share.ts';
+import { missingTipTree } from '../../migrations/operations/repo/stored-runs.ts';
 
 // Starting a run removes the runs that exceed both of these bounds, unless they have unmerged or unreviewed work.
 const RUNS_KEPT = 20;
@@ -212,7 +212,7 @@ export async function resumeRun(
       ...(await dismissedField(site.repository, view, message?.task ?? only)),
       ...(by === '' ? {} : { by: await resolvePersonName(site.repository, by) }),
       ...(policy === null ? {} : { policy }),
-      ...(await missingTipTree(site, view.run)),
+      ...(await missingTipTree(site.repository, view.run)),
     },
     passEnv,
     access: view.run.spec.access,
@@ -321,16 +321,6 @@ async function openRun(site: Site, options: LiveOptions): Promise<Outcome<LiveRu
     }
     throw error;
   }
-}
-
-/**
- * Looks up the git tree of the run's latest commit (`tip`) if the run's record lacks it. Earlier versions did not record that
- * tree, and the checks need it before the run continues.
- */
-async function missingTipTree(site: Site, { tip, tipTree, spec }: work.RunRecord): Promise<Pick<work.Resume, 'tipTree'>> {
-  if (tipTree !== undefined || tip === spec.base) return {};
-  const found = await asUser(site.repository, ['git', 'rev-parse', '--verify', '--quiet', `${tip}^{tree}`]);
-  return found.exitCode === 0 ? { tipTree: found.stdout.toString().trim() } : {};
 }
 
 /** The limits of a session that changes at most the run's cost limits. */

@@ -1,9 +1,10 @@
 /** Decides whether a stored run may start further agents and checks on this machine. */
 import type { work } from '../../core/contracts/index.ts';
 import { skeinFile } from '../../features/run/config/read.ts';
-import { hasFullSandbox, SANDBOX_WAIVER, sandboxProblem } from '../../platform/required-sandbox.ts';
+import { hasFullSandbox, sandboxProblem } from '../../platform/required-sandbox.ts';
 import type { Problem } from '../../platform/types.ts';
 import type { Site } from './run-records.ts';
+import { unwaivedSandboxProblem } from '../../migrations/operations/repo/stored-runs.ts';
 
 type StoredSpec = work.RunRecord['spec'];
 
@@ -14,14 +15,7 @@ export async function storedSandboxProblem(site: Site, spec: StoredSpec): Promis
     return sandboxProblem('full', `run ${spec.run} was planned for it, so only ${exception} can do without, with --no-sandbox`);
   }
   if (spec.sandboxWaived === true || (await isSandboxWaived(site))) return null;
-  // Releases up to 0.7.0 did not record the reason. On a machine that has the full sandbox, they gave it up only for the flag.
-  if (spec.sandbox === 'none' && (await hasFullSandbox())) return null;
-  return {
-    kind: 'missing',
-    what: `an earlier release started run ${spec.run} without the full sandbox, so its agents and checks could read and change your files`,
-    details: [],
-    next: `to continue it that way, ${SANDBOX_WAIVER}`,
-  };
+  return unwaivedSandboxProblem(spec);
 }
 
 /**

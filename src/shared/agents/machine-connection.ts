@@ -176,9 +176,9 @@ export class MachineConnection<Outgoing extends object, Incoming extends object>
     if (this.#streams === streams && !this.#isCatchingUp) this.#setSilent(false);
   }
 
-  /** Forgets the messages that have arrived. Version 0.6.0 sends no count, and never reattaches. */
+  /** Forgets the messages that have arrived. */
   #acknowledge(count: string): void {
-    const arrived = count === '' ? this.#unacknowledged.length : Number(count) - this.#acknowledged;
+    const arrived = Number(count) - this.#acknowledged;
     this.#acknowledged += this.#unacknowledged.splice(0, arrived).length;
     if (!this.#isCatchingUp) return;
     this.#isCatchingUp = false;

@@ -54,9 +54,9 @@ it('a federation can be used as soon as join resolves, and recall waits for it',
   expect(await recalled(planner, 'disk', written)).toEqual(['the disk is full']);
 });
 
-async function federated(options = {}) {
+async function federated() {
   const home = temporaryDirectory('federated');
-  const [planner, coder] = [await open(home, 'planner', 'planner', options), await open(home, 'coder', 'coder', options)];
+  const [planner, coder] = [await open(home, 'planner', 'planner'), await open(home, 'coder', 'coder')];
   const federation = await planner.federate('project', [coder.agent]);
   await coder.join(federation.id, planner.identity.address);
   return { home, planner, coder, ...federation };
@@ -75,15 +75,6 @@ it('syncs universal, and no private scope, with federated agents only', async ()
   await expect.poll(() => coder.get(common)?.author, PATIENT).toBe(planner.agent);
   expect(coder.get(secret)).toBeNull();
   expect(stranger.get(common)).toBeNull();
-});
-
-it('keeps universal from federated agents with federateUniversal: false', async () => {
-  const { home, planner, coder } = await federated({ federateUniversal: false });
-  const twin = await open(home, 'twin', 'planner', { federateUniversal: false });
-  const common = await planner.learn({ text: 'never deploy on Fridays', scope: 'universal' });
-
-  await expect.poll(() => twin.get(common), PATIENT).not.toBeNull();
-  expect(await universalPeers(coder)).toEqual([]);
 });
 
 it('keeps the writes of a member that leaves, and sends it nothing more', async () => {
@@ -114,16 +105,6 @@ it.for([
   await change(federation);
 
   expect(await universalPeers(federation.planner)).toEqual([]);
-});
-
-it('stops syncing universal with a federation when it is reopened with federateUniversal: false', async () => {
-  const { home, planner } = await federated();
-  await expect.poll(() => universalPeers(planner), PATIENT).toHaveLength(1);
-  await planner.close();
-
-  const reopened = await open(home, 'planner', 'planner', { federateUniversal: false });
-
-  expect(await universalPeers(reopened)).toEqual([]);
 });
 
 it('keeps a replica of universal that was added by hand when its host leaves the federation', async () => {

@@ -76,10 +76,11 @@ describe('a sync over a stream', { timeout: 120_000 }, () => {
     }
   });
 
-  it("accepts an earlier release's handshake unless trusted identity cards are given", async () => {
-    const earlier = { up: inGreeting({ ephemeral: undefined }), down: inGreeting({ ephemeral: undefined }) };
-    expect((await sync(a, b, { ...earlier, serves: { trust: [a.card] } })).served).toContain('cannot prove its key');
-    expect((await sync(a, b, earlier)).asked).toMatchObject({ authenticated: false, results: [{ outcome: 'merged' }] });
+  it('refuses a peer that does not offer to prove its key, whatever it trusts', async () => {
+    const stripped = { up: inGreeting({ ephemeral: undefined }), down: inGreeting({ ephemeral: undefined }) };
+    for (const trust of [[a.card], 'any']) {
+      expect((await sync(a, b, { ...stripped, serves: { trust } })).served).toContain('cannot prove its key');
+    }
   });
 
   it('accepts only known keys from another machine by default', async () => {

@@ -13,7 +13,7 @@ import { git, repository } from './repositories.ts';
 
 const io = { exec: direct };
 const top = repository('apply-change', {
-  '.gitattributes': '*.list merge=union\n*.lock -merge\n*.own merge=custom\n*.plain conflict-style=merge\n',
+  '.gitattributes': '*.list merge=union\n*.lock -merge\n*.own merge=custom\n',
 });
 const root = git(top, 'rev-parse', 'HEAD');
 const options = await objectStoreOptions(io, top);
@@ -97,11 +97,9 @@ it.each([
   expect((await mergeChanges(path, versions)).conflicts).toEqual([path]);
 });
 
-it.each([
-  ['a.js', '<<<<<<<\ny\n|||||||\nx\n=======\nz\n>>>>>>>\n'],
-  ['a.plain', '<<<<<<<\ny\n=======\nz\n>>>>>>>\n'],
-])('shows the base between the markers unless an attribute says otherwise: %s', async (path, text) => {
-  expect(await mergeChanges(path, ['x\n', 'y\n', 'z\n'])).toMatchObject({ text });
+it('shows the base between the markers', async () => {
+  const { text } = await mergeChanges('a.js', ['x\n', 'y\n', 'z\n']);
+  expect(text).toBe('<<<<<<<\ny\n|||||||\nx\n=======\nz\n>>>>>>>\n');
 });
 
 it("uses git's union merge driver if the base configures it, but not if a change adds it", async () => {

@@ -183,7 +183,7 @@ export interface AgentResult {
   readonly exposedServer?: string;
   /** The last 2,000 characters of the agent's final message. */
   readonly said?: string;
-  /** Absent if the agent has a `role`, was not started, or ran under an earlier release. */
+  /** Absent if the agent has a `role`, or was not started. */
   readonly decisionRecord?: DecisionRecord;
   /** A one-line cause of the failure, if the output has a better explanation than its last line. */
   readonly cause?: string;
@@ -313,7 +313,7 @@ export interface TakeResult {
   /** If the payload has `approved`, the reasons whose lines are the same, and how the lines of the others differ. */
   readonly stillApproved?: readonly ReviewReason[];
   readonly unapproved?: readonly string[];
-  /** The payload's, so that a ledger shows whose diff this is. Absent in 0.4.0. */
+  /** The payload's, so that a ledger shows whose diff this is.  */
   readonly fence?: number;
 }
 

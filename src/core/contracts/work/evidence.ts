@@ -132,7 +132,7 @@ export interface Reproduction {
 export interface KeptReproduction extends Omit<Reproduction, 'failsAt'>, Pick<ReproductionResult, 'notRunByChecks'> {
   /** The tree to which its author added the tests. */
   readonly writtenFor: string;
-  /** The commit of that tree. Absent if 0.5.0 stored the reproduction. */
+  /** The commit of that tree, if it is known. */
   readonly writtenAt?: string;
   /** Empty if the tests were committed. */
   readonly leftOutBecause: string;
@@ -174,7 +174,7 @@ export interface ReproductionResult {
    * not be added to the change, and then says why. At most 4,000 characters.
    */
   readonly detail: string;
-  /** Absent if 0.4.0 ran the reproduction, or if it is missing and its author listed none. */
+  /** Absent if no requirement was assessed, as for a missing reproduction whose author listed none. */
   readonly requirements?: readonly RequirementResult[];
   readonly correction?: Correction;
   /** The files that were added to the change, if no check reports their tests. */
@@ -287,7 +287,7 @@ export interface Measurements extends TestStrength {
   readonly reproduction?: ReproductionResult;
   /** Absent unless a reviewer agent wrote tests. */
   readonly reviewer?: ReviewerEvidence;
-  /** For a verified change, whether it brings the tests that verify it. Absent if 0.4.0 checked it. */
+  /** For a verified change, whether it brings the tests that verify it. Absent if that is unknown. */
   readonly verifiedByAuthor?: boolean;
   /** The first 10 migrations of the change. `check` and `database` are those of the first step that applies any. */
   readonly migrations?: {
@@ -295,7 +295,7 @@ export interface Measurements extends TestStrength {
     readonly total: number;
     readonly check?: string;
     readonly database?: string;
-    /** Absent if 0.7.0 checked the change, which told `check` by its name. */
+    /** Absent if the steps were not observed. */
     readonly applied?: readonly AppliedMigrations[];
     /** Set if another step may apply them unseen. It says why, or is empty if the checks may have a database that is no private server. */
     readonly unobserved?: string;

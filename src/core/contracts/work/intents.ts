@@ -57,7 +57,7 @@ const Resume = Type.Object(
     limits: Limits,
     failOn: Type.Optional(FailOn),
     policy: Type.Optional(Policy),
-    /** The tree of the run's tip. Needed for a run from an older version, whose records do not have it. */
+    /** The tree of the run's tip. Given only if the run's record lacks it. */
     tipTree: Type.Optional(Sha),
     // The agents' current reputations, computed from other runs.
     standings: Type.Optional(Standings),

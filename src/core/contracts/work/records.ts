@@ -228,7 +228,7 @@ export interface AttemptRecord {
     | 'conflict'
     | 'interrupted'
     | 'agent-failed';
-  /** For the outcome `conflict`: the first 50 files in conflict, and the tasks that changed them first. Absent before 0.6.0. */
+  /** For the outcome `conflict`: the first 50 files in conflict, and the tasks that changed them first.  */
   readonly conflict?: { readonly files: readonly string[]; readonly filesTotal: number; readonly with: readonly string[] };
   /** Set if the agent was given the change of the attempt with this fence, in order to resolve its conflicts. */
   readonly resolves?: number;
@@ -290,7 +290,7 @@ export interface AttemptRecord {
    */
   readonly assessment?: Pick<AssessResult, 'review' | 'untested' | 'verifiedBy' | 'measured' | 'crossTests'> &
     Partial<Pick<AssessResult, 'verdicts'>> & {
-      /** Absent if 0.4.0 made the assessment. */
+      /** Read it through `assessedEvidence`. */
       readonly label?: EvidenceLabel;
     };
   /** For an assessed change, its agent's own conversation, which continues if this change is chosen. */
@@ -493,7 +493,7 @@ export interface TaskRecord {
   readonly newTests?: readonly string[];
   /** See `CheckResult`. */
   readonly failsWithout?: true;
-  /** The evidence for a landed or held change. Absent if an earlier release checked it. */
+  /** The evidence for a landed or held change. Without it, the change is at most `verified`. */
   readonly evidence?: Evidence;
   /** For a landed task, the derived files that were regenerated in its commit. */
   readonly regenerated?: Pick<Regeneration, 'files' | 'filesTotal'>;

@@ -66,7 +66,7 @@ export interface TaskResult extends LandedChange {
   readonly checksOmitted: number;
   /** Tests or checks that failed before the change and pass with it. */
   readonly verifiedBy: readonly string[];
-  /** The record of the attempt that landed. Absent if no agent made the change, or an earlier release ran it. */
+  /** The record of the attempt that landed. Absent if no agent made the change, or the attempt has none. */
   readonly decisionRecord?: DecisionRecord;
   /** Set in what an agent receives if the change was reverted before its attempt began. The decisions are then left out. */
   readonly isReverted?: true;

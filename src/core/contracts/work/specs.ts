@@ -383,7 +383,7 @@ export const EvidenceSettings = Type.Object(
     /**
      * Has a separate attempt write a reproduction before the fix. `agent` is one of the run's agents, or null for the agent that
      * would do the task. It is `reserved` if it was added to the run only for this purpose, and then never gets a task. With
-     * `corrects`, which runs of 0.4.0 lack, its author may correct it once if no change passes it.
+     * `corrects`, its author may correct it once if no change passes it.
      */
     reproduce: Type.Optional(
       Type.Object(
@@ -429,7 +429,7 @@ export const RunSpec = Type.Object(
     setup: Type.Union([Type.String({ maxLength: 4096 }), Type.Null()]),
     limits: Limits,
     sandbox: Type.Union([Type.Literal('full'), Type.Literal('network only'), Type.Literal('none')]),
-    /** The user turned the sandbox off. Releases up to 0.7.0 did not record that, and also fell back to a weaker one unasked. */
+    /** The user turned the sandbox off.  */
     sandboxWaived: Type.Optional(Type.Literal(true)),
     /** Environment variables that are normally withheld but that every agent and check gets. */
     passEnv: Type.Array(Name, { maxItems: 64 }),

@@ -9,6 +9,7 @@
 import { HALT_MODES, type HaltLevel } from './halt-levels.ts';
 import { canonicalJson, hex, type Millis, utf8 } from '../../kernel/index.ts';
 import type { Signer } from '../identity/keys.ts';
+import { isMistypedKind } from '../../../migrations/core/protocol/halts/halt-scopes.ts';
 
 export type { HaltLevel };
 
@@ -189,17 +190,13 @@ export function withAncestors(scopes: readonly string[]): readonly string[] {
 }
 
 export function isHaltScope(scope: string): boolean {
-  return isStoredHaltScope(scope) && (scope.includes('/') || scope === 'global' || scope === 'mesh');
+  const [, kind = ''] = /^([^/]+)\/[\x21-\x7e]{1,200}$/.exec(scope) ?? [];
+  return scope === 'global' || scope === 'mesh' || HALT_SCOPES.includes(kind);
 }
 
-/** Version 0.3.0 also accepted a kind with one more character, such as `agents`. Its orders must stay valid, and can be lifted. */
+/** Whether a signed order may have this scope, and so whether it can be lifted. */
 export function isStoredHaltScope(scope: string): boolean {
-  const at = scope.indexOf('/');
-  return (
-    scope === 'global' ||
-    scope === 'mesh' ||
-    (HALT_SCOPES.includes(scope.slice(0, at)) && /^[\x21-\x7e]{1,200}$/.test(scope.slice(at + 1)))
-  );
+  return isHaltScope(scope) || isMistypedKind(scope, HALT_SCOPES);
 }
 
 export function orderBytes(order: HaltOrder): Uint8Array {

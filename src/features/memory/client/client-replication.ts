@@ -3,8 +3,6 @@ import { memory, memorySync } from '../../../core/contracts/index.ts';
 import { checkArgument, checkOptions, hex, is } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { Metrics } from '../../../runtime/embedded/index.ts';
-import { getRecord } from '../../../core/ports/record-source.ts';
-import { DEFAULT_SCOPE_SETTINGS, SCOPE_TABLE, withoutReplicas } from '../core/sharing/access.ts';
 import type { MemoryParts } from './client-parts.ts';
 import type { MemoryConfig, ReplicaProblem } from '../core/index.ts';
 import { syncHealth, syncMetrics, type PeerState, type SyncHealth, type SyncMetrics } from '../core/sync/sync-health.ts';
@@ -114,16 +112,6 @@ export abstract class ReplicationMethods {
     const options = { authors, isFederated: true };
     const added = buildAddReplicaRequest(this.#records, this.#config.region ?? null, 'universal', peer, options);
     if (added !== null) await this.#requests.request(memory.ReplicateIntent, added, this.#host.address);
-  }
-
-  /** @internal Removes every replica that `addFederatedReplica` has added. */
-  async dropFederatedReplicas(): Promise<void> {
-    const settings = getRecord(this.#records, SCOPE_TABLE, 'universal') ?? DEFAULT_SCOPE_SETTINGS;
-    const next = withoutReplicas(settings, ({ isFederated }) => isFederated === true);
-    if (next === settings) return;
-
-    const update = { scope: 'universal', replicas: [...next.replicas], authors: [...(next.authors ?? [])] };
-    await this.#requests.request(memory.ReplicateIntent, update, this.#host.address);
   }
 
   /** Syncs one scope with a peer and returns the outcome. */

@@ -78,11 +78,6 @@ export abstract class SharingMethods extends ReplicationMethods {
     return { id: id!, scope: scope! };
   }
 
-  /** @deprecated Use `federateEncrypted`. */
-  seal(name: string, newcomersRead?: 'all' | 'later'): Promise<{ readonly id: string; readonly scope: string }> {
-    return this.federateEncrypted(name, newcomersRead);
-  }
-
   /** Adds a member by its card (see `readCard`). A `relay` stores and forwards an encrypted scope but cannot read it. */
   async admit(federation: string, card: Card, role: memory.FederationRole = 'member'): Promise<void> {
     checkArgument('admit', 'card', card, is.object);

@@ -98,7 +98,12 @@ export class MemoryRequests {
       )) as unknown as memory.MemoryAnswer;
     if (contract.type !== memory.LearnIntent.type || user === undefined || idempotencyKey === undefined) return send();
     const sender = { agent, user: userHash(userKey(user)), idempotencyKey, scopedKey: keyForUser(idempotencyKey, user) };
-    return (await import('../users/unscoped-keys.ts')).learnForUser(this.#host, request, sender, send);
+    return (await import('../../../migrations/features/memory/users/unscoped-keys.ts')).learnForUser(
+      this.#host,
+      request,
+      sender,
+      send,
+    );
   }
 
   /**

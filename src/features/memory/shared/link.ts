@@ -24,12 +24,10 @@ export interface Sharing {
   readonly isAuthoritative: boolean;
   /** Called when a background sync fails for a new reason, and with null when one succeeds again. */
   readonly onProblem: (problem: string | null) => void;
-  /** Whether every replica keeps idempotency keys per end user. Default: true. */
-  readonly hasUserKeys?: () => boolean;
   readonly close?: () => void;
 }
 
-export interface MemoryHost extends Pick<OpenHost, 'say' | 'ask' | 'bus' | 'address' | 'close'>, Pick<Sharing, 'hasUserKeys'> {
+export interface MemoryHost extends Pick<OpenHost, 'say' | 'ask' | 'bus' | 'address' | 'close'> {
   /** The id of the memory that any replica has learned under the agent's idempotency key, or null. It is fetched first. */
   findClaimed?(agent: string, idempotencyKey: string): Promise<string | null>;
 }
@@ -87,7 +85,6 @@ export class StoreLink {
       ask: (actor, question) => host.ask(actor, question),
       say: (contract, data, headers) =>
         this.#sharing.isAuthoritative ? this.#sendWithSync(host, contract, data, headers) : host.say(contract, data, headers),
-      hasUserKeys: () => this.#sharing.hasUserKeys?.() ?? true,
       findClaimed: async (agent, idempotencyKey) => {
         if (!this.#sharing.isAuthoritative) return null;
         const id = await this.#exchanges[0]!.store.rows.claimed(claimKey(agent, idempotencyKey));

@@ -12,7 +12,7 @@ export interface SharedContents {
   readonly rows: readonly SharedRow[];
   /** The ids of the memories that were stored under an idempotency key. */
   readonly claimed: readonly string[];
-  /** Whether the nodes use `SKEIN_MEMORY_KEY`. Null if only earlier releases, which did not record it, have run. */
+  /** Whether the nodes use `SKEIN_MEMORY_KEY`. Null if no node has recorded it. */
   readonly hasPassphrase: boolean | null;
 }
 

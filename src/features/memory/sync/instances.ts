@@ -40,7 +40,7 @@ export async function followInstances(
   memory: Memory,
   register: Register,
   records: RecordSource,
-  { home, config, nats, federateUniversal = true }: MemoryOptions,
+  { home, config, nats }: MemoryOptions,
 ): Promise<() => void> {
   const { address, keys } = memory.identity;
   const scopes = [`agent/${memory.agent.slice(memory.agent.indexOf('/') + 1)}`, 'universal'];
@@ -85,13 +85,11 @@ export async function followInstances(
   // The memory's actor removes these replicas again, in the commit that ends a membership.
   const otherAgents = new Map<string, Announcement>();
   const followFederations = async (): Promise<void> => {
-    if (otherAgents.size === 0 || !federateUniversal) return;
+    if (otherAgents.size === 0) return;
     const federations = [...eachRecord(records, SCOPE_TABLE, 'control/')];
     const readers = new Set(federations.flatMap(({ value }) => fellowReaders(value.members ?? [], own.key)));
     for (const other of otherAgents.values()) if (readers.has(other.key)) await addReplica(other);
   };
-
-  if (!federateUniversal) await memory.dropFederatedReplicas();
 
   const unwatch = register.watch(PREFIX, ({ value }) => {
     if (value === null) return;

@@ -28,7 +28,7 @@ export class StreamAuth {
   readonly #agreement: KeyPair;
   readonly #trusted: readonly TrustedPeer[] | undefined;
 
-  /** `trusted` lists the peers to accept. If it is undefined, every peer is accepted, even one that cannot prove its key. */
+  /** `trusted` lists the peers to accept. If it is undefined, every peer that proves its key is accepted. */
   constructor(crypto: Crypto, keys: KeyPair, trusted: readonly TrustedPeer[] | undefined) {
     this.#crypto = crypto;
     this.#keys = keys;
@@ -39,19 +39,11 @@ export class StreamAuth {
 
   /**
    * Exchanges and verifies the signatures, after the greetings. Returns a function for the last step of the handshake, which
-   * sends one tagged value and resolves with the peer's. Returns null if the peer runs an earlier release, which has no
-   * authentication.
+   * sends one tagged value and resolves with the peer's.
    * @throws MemoryRefused if either side does not accept the other.
    */
-  async authenticate(
-    channel: FramedStream,
-    own: Greeting,
-    peer: Greeting,
-  ): Promise<((value: object) => Promise<unknown>) | null> {
-    if (peer.ephemeral === undefined) {
-      if (this.#trusted === undefined) return null;
-      throw denied('the peer cannot prove its key: upgrade Skein there');
-    }
+  async authenticate(channel: FramedStream, own: Greeting, peer: Greeting): Promise<(value: object) => Promise<unknown>> {
+    if (peer.ephemeral === undefined) throw denied('the peer cannot prove its key: upgrade Skein there');
     // The `trusted` entries come from cards, the identity strings that `skein memory card` prints. A card must match the peer's
     // key and host. Its agent is not compared, because the CLI opens a program's memory under the name of the user who runs it.
     if (this.#trusted?.some(({ key, host = peer.address }) => key === peer.key && host === peer.address) === false) {

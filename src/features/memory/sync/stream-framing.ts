@@ -93,10 +93,9 @@ export class FramedStream {
     return this.whileOpen(this.#lines[index]!.promise);
   }
 
-  /** Switches to authenticated mode, which has one more line of JSON and a tag on every frame. */
+  /** Switches to authenticated mode, which has a tag on every frame. */
   authenticate(tags: FrameTags): void {
     this.#tags = tags;
-    this.#lines.push(Promise.withResolvers());
   }
 
   /** Starts delivering frames. Set the handlers first, because frames may already have arrived with the last line. */

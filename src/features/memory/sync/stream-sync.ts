@@ -56,14 +56,13 @@ interface Greeting extends SyncPeer, TraceContext {
   readonly secret: string;
   /** A fingerprint that distinguishes a state directory from its copies. */
   readonly location: string;
-  /** An ephemeral public key for authenticating the stream. Earlier releases neither send nor read it. */
-  readonly ephemeral?: string;
+  /** An ephemeral public key for authenticating the stream. */
+  readonly ephemeral: string;
 }
 
 /** The result of the handshake. `other` is the peer's greeting, and `mine` and `theirs` are the scopes that each side offers. */
 interface Handshake {
   readonly other: Greeting;
-  readonly authenticated: boolean;
   readonly route: Route;
   readonly mine: Offered;
   readonly theirs: Offered;
@@ -77,7 +76,7 @@ export interface StreamSync {
   readonly agent: string;
   /** The public key of the other memory: 64 hexadecimal digits. */
   readonly key: string;
-  /** Whether the peer proved that it holds `key`. A peer of an earlier release cannot. */
+  /** Always true: a peer that does not prove that it holds `key` is refused. */
   readonly authenticated: boolean;
   /** The outcome for each scope. The serving side lists only the scopes that it refused. */
   readonly results: readonly memorySync.Synced[];
@@ -132,8 +131,8 @@ export async function syncOverStream(
     checkOptions<SyncHooks>('syncOverStream', hooks, { onProgress: is.function, onSynced: is.function, trust: aTrust });
   }
   const { onProgress, onSynced, trust }: SyncHooks = typeof hooks === 'function' ? {} : hooks;
-  // Two lines of JSON precede the frames: the greeting and the offered scopes. Authentication adds a third.
-  const channel = new FramedStream(stream, 2);
+  // Three lines of JSON precede the frames: the greeting, the signature and the offered scopes.
+  const channel = new FramedStream(stream, 3);
   const [{ StreamAuth }, { SyncTrace }, { trustedPeers }] = await Promise.all([
     import('./stream-auth.ts'),
     import('./stream-trace.ts'),
@@ -161,8 +160,8 @@ export async function syncOverStream(
       ephemeral: auth.ephemeral,
       ...trace.context,
     };
-    const { other, authenticated, route, mine, theirs } = await handshake(channel, auth, own, secret, scopes);
-    const peer = { peer: other.address, agent: other.agent, key: other.key, authenticated };
+    const { other, route, mine, theirs } = await handshake(channel, auth, own, secret, scopes);
+    const peer = { peer: other.address, agent: other.agent, key: other.key, authenticated: true };
     trace.join(other);
     trace.set(peer);
     transfer = new Transfer(channel, other.address, guarded('onProgress of syncOverStream', onProgress));
@@ -244,18 +243,13 @@ async function handshake(
     const exchange = await auth.authenticate(channel, own, greeting);
     const other = isAlias ? { ...greeting, address: peerAlias(greeting) } : greeting;
     const mine: Offered = typeof scopes === 'function' ? scopes(other) : { scopes, only: false, isList: true };
-    // Swap the offered scopes: on a plain line if the peer is unauthenticated, and otherwise through `exchange`, with the real
-    // secret.
-    if (exchange === null) channel.sendLine(mine);
-    const theirs = (await (exchange?.({ ...mine, secret }) ?? channel.readLine(1))) as
-      | (Offered & Pick<Greeting, 'secret'>)
-      | null;
+    // The greeting may have withheld the secret until the peer was authenticated.
+    const theirs = (await exchange({ ...mine, secret })) as (Offered & Pick<Greeting, 'secret'>) | null;
     if (!Array.isArray(theirs?.scopes) || !theirs.scopes.every((each) => typeof each === 'string')) {
       throw new Error('the peer sent an invalid list of scopes');
     }
     return {
       other: matches(theirs.secret, KEY) ? { ...other, secret: theirs.secret } : other,
-      authenticated: exchange !== null,
       route: { own: own.address, peer: other.address, isAlias },
       mine,
       theirs,

@@ -232,9 +232,7 @@ class Import {
 
   /**
    * Records which notes have each paragraph, ends the paragraphs that were only in these paths and no longer are, and returns
-   * their number. Paragraphs that an earlier
-   * release imported have no source hashes. `compareEarlierNotes` finds which of those are `outdated`, and names the files for
-   * which it cannot tell (`doubtful`).
+   * their number. `compareEarlierNotes` decides for the paragraphs without source hashes.
    */
   async #updateNotes(roots: readonly string[]): Promise<number> {
     const { scope, defaultScope = 'agent', tags = [] } = this.#options;
@@ -269,7 +267,7 @@ class Import {
       }
       after = next;
     }
-    const { compareEarlierNotes } = await import('./earlier-notes.ts');
+    const { compareEarlierNotes } = await import('../../../migrations/features/memory/transfer/earlier-notes.ts');
     const { outdated, doubtful } = compareEarlierNotes(earlier, this.#importedOrigins);
     for (const name of doubtful) {
       this.#warn(name, 'paragraphs of an earlier import under this name were kept, because they may be from another file');

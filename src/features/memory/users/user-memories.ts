@@ -10,6 +10,7 @@ import type { CommonLink } from '../core/entries/user-links.ts';
 import type { MemoryQueries } from '../core/index.ts';
 import { MemoryRefused } from '../errors.ts';
 import type { Erasure } from '../client/forget.ts';
+import { linkCommonMemories } from '../../../migrations/features/memory/users/unlinked-memories.ts';
 
 /** The options of `forgetUser`. */
 export interface ForgetUserOptions {
@@ -52,18 +53,10 @@ export class UserMemories {
     return [...records(await this.#own(user)), ...common];
   }
 
-  /**
-   * Links those of `ids` that are common memories to the user. Earlier releases wrote no links, and only a fleet's history shows
-   * which memories a user's messages stored.
-   */
+  /** See `linkCommonMemories`. */
   async link(user: string, ids: readonly string[]): Promise<void> {
     await this.#catchUp();
-    const linked = new Set((await this.#links(user)).map(({ id }) => id));
-    const unlinked = await this.#storedCommon(ids.filter((id) => !linked.has(id)));
-    for (const id of unlinked) {
-      const answer = await this.#client.govern(memory.LearnIntent, { scope: linkScope(user), text: id });
-      if (!answer.ok) throw new MemoryRefused(answer.reason, `cannot record that the memory ${id} is theirs: ${answer.message}`);
-    }
+    await linkCommonMemories(this.#client, this.#ask, user, ids);
   }
 
   async forget(user: string, reason: string | undefined, options: ForgetUserOptions): Promise<UserMemoryErasure> {

@@ -18,7 +18,7 @@ import {
   type Places,
   repositoryPlaces,
 } from '../../../runtime/embedded/index.ts';
-import { createUnrecordedRun, removeOrphanedRuns, removeRunDirectories } from '../workspace/unrecorded-run-files.ts';
+import { createUnrecordedRun, removeRunDirectories } from '../workspace/unrecorded-run-files.ts';
 import { readCommit } from '../../../shared/workspace/repository/commits.ts';
 import { repositoryAt, withRepository } from '../../../shared/workspace/repository/git.ts';
 import { createPrivateRepository, snapshotWorkingTree } from './private-repository.ts';
@@ -26,8 +26,6 @@ import { openReportCache } from './report-cache.ts';
 import type { CheckJob, CheckReport } from './types.ts';
 import { hasHaltRecord } from '../../../runtime/embedded/halt/copy.ts';
 
-/** The prefix of the random names that 0.4.0 gave its checks, whose directories may remain. */
-const OLD_RUN_PREFIX = 'check-';
 const CONCURRENT_CHECKS_MAX = 256;
 const HALT_POLL_MS = 200;
 const INTERRUPTED: Problem = { kind: 'policy', what: 'the check was interrupted', details: [], next: 'repeat the command' };
@@ -48,7 +46,6 @@ export async function checkChange(job: CheckJob): Promise<CheckReport> {
   const signal = AbortSignal.any([stop.signal, ...(job.options.signal === undefined ? [] : [job.options.signal])]);
   const watching = waitForHalt(readHalt, signal).finally(() => stop.abort());
   try {
-    await removeOrphanedRuns(repository, OLD_RUN_PREFIX, places);
     if (existsSync(places.runDirectory(run))) await removeRunDirectories(run, places); // a killed check left it
     await createUnrecordedRun(run, places);
 

@@ -129,8 +129,8 @@ export function withoutFiles(result: work.TaskResult): work.TaskResult {
 }
 
 /**
- * Summarizes the change from the landed attempt. This is the fallback for a task that an earlier release landed, or whose commit
- * could not be read. It lists the changed files, but not the signatures of changed declarations.
+ * Summarizes the change from the landed attempt. This is the fallback for a task whose record has no summary, as when its
+ * commit could not be read. It lists the changed files, but not the signatures of changed declarations.
  */
 function changeOfAttempt({ attempts }: work.TaskRecord): work.LandedChange {
   const { files = [], filesTotal = 0 } = attempts.findLast(({ outcome }) => outcome === 'landed') ?? {};

@@ -96,8 +96,8 @@ export class PublishedBranch {
   }
 
   /**
-   * Git's log of the remote-tracking branch adds the pushes that have no ref: the user's own, those of earlier releases, and one
-   * after which Skein was killed.
+   * Git's log of the remote-tracking branch adds the pushes that have no ref: the user's own, and one after
+   * which Skein was killed.
    */
   async #readEarlier(): Promise<string[]> {
     const { io, repository } = this.#site;

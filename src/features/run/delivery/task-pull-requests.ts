@@ -51,7 +51,7 @@ export class TaskPullRequests {
   baseToKeep(wanted: string): string | undefined {
     const current = this.open?.base;
     if (current === undefined || current === wanted) return undefined;
-    // Earlier releases did not record the base.
+    // Without a recorded base, any base in the stack counts as Skein's.
     const isOwn = this.#baseRefs.length === 0 ? this.#isInStack(current) : this.#baseRefs.includes(this.#baseRef(current));
     return isOwn && (this.#isInStack(current) || this.#isInStack(wanted)) ? undefined : current;
   }

@@ -20,8 +20,8 @@ export function replayRunSession(
 }
 
 /**
- * Replays every session (`logs.lives`), and reports the first divergence from the ledger. A divergence in a session of an earlier
- * Skein version is expected, so it is reported only if no other session diverges.
+ * Replays every session (`logs.lives`), and reports the first divergence from the ledger. A divergence in a session with another
+ * `RULES_VERSION` is expected, so it is reported only if no other session diverges.
  */
 export async function replayRun(places: Places, repository: string, run: string): Promise<Outcome<ReplayReport>> {
   const logs = readRunLogs(places.store(run));

@@ -391,7 +391,7 @@ function foldLedger(entries: readonly LedgerEntry[]): LedgerState {
 }
 
 /**
- * Adds a cost entry to the totals. Entries from earlier versions name no task, and those versions did not track usage by agent.
+ * Adds a cost entry to the totals. An entry that names no task does not count towards its agent's usage.
  */
 function withCost(sums: RunTotals, { task, reviewed, agent, cost, declared, tokens, ...entry }: Cost): RunTotals {
   const paid = cost ?? declared;

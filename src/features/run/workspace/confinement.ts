@@ -92,8 +92,8 @@ export function confiner({
 }
 
 /**
- * Returns the dependency directories that need a throwaway layer. Programs reach them by absolute paths, or by the links of a
- * workspace from release 0.5.0, and tools fail if they cannot write caches next to their packages.
+ * Returns the dependency directories that need a throwaway layer. Programs reach them by absolute paths, and tools
+ * fail if they cannot write caches next to their packages.
  */
 function dependencyLayers(repository: string, found: RepositorySurvey, places: Places, { writable }: Sandbox): string[] {
   const inside = found.dependencies.filter((path) => within(path, repository));

@@ -81,7 +81,7 @@ export async function dependencyVariables(attempt: string): Promise<Record<strin
   return existsSync(file) ? (JSON.parse(await readFile(file, 'utf8')) as Record<string, string>) : {};
 }
 
-/** Is empty for a workspace that an earlier release has prepared. */
+/** Is empty if the workspace has no list of its dependencies. */
 export async function attemptDependencies(attempt: string): Promise<Pick<Checkout, 'dependencies'>> {
   const file = join(attempt, DEPENDENCIES_FILE);
   return existsSync(file) ? (JSON.parse(await readFile(file, 'utf8')) as Pick<Checkout, 'dependencies'>) : {};

@@ -34,7 +34,8 @@ export async function removeRunDirectories(run: string, places: Places): Promise
 }
 
 /** Removes the unrecorded runs whose name starts with `prefix` and whose process has died. */
-export async function removeOrphanedRuns(top: string, prefix: string, places: Places = repositoryPlaces(top)): Promise<void> {
+export async function removeOrphanedRuns(top: string, prefix: string): Promise<void> {
+  const places = repositoryPlaces(top);
   const runs = join(places.home, 'runs');
   for (const run of existsSync(runs) ? readdirSync(runs) : []) {
     const owner = join(runs, run, OWNER_FILE);

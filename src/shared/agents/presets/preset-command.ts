@@ -6,6 +6,7 @@ import type { work } from '../../../core/contracts/index.ts';
 import type { Preset } from './preset-table.ts';
 import type { PresetOption } from './traits.ts';
 import { hasOwnTokenPrice } from '../cost/call-tally.ts';
+import { replacedCommand } from '../../../migrations/shared/agents/presets/preset-commands.ts';
 
 /** Returns the `argv` to store in the agent's spec. Options that depend on the attempt are added by `presetCommand`. */
 export function presetArgv(preset: Preset, flags: readonly string[]): string[] {
@@ -86,15 +87,9 @@ export function interactiveCommand(preset: Preset, { argv }: work.AgentSpec, san
   return [argv[0]!, ...options.flatMap(({ args }) => args), ...flags];
 }
 
-/**
- * Extracts the flags from a stored `argv`: everything between the subcommand and the prompt arguments. Skein 0.1.0 stored a
- * different subcommand. An `argv` has that old format if it starts with `released.command` and does not contain the argument
- * `released.lacks`.
- */
-function storedFlags({ command, message, released }: Preset, argv: readonly string[]): string[] {
-  const isOldFormat =
-    released !== undefined && !argv.includes(released.lacks) && released.command.every((word, i) => argv[i] === word);
-  const flags = argv.slice(isOldFormat ? released.command.length : command.length);
+/** Extracts the flags from a stored `argv`: everything between the subcommand and the prompt arguments. */
+function storedFlags({ name, command, message }: Preset, argv: readonly string[]): string[] {
+  const flags = argv.slice((replacedCommand(name, argv) ?? command).length);
   for (const word of message.toReversed()) if (flags.at(-1) === word) flags.pop();
   return flags;
 }

@@ -24,12 +24,6 @@ export interface PresetTraits {
   readonly message: readonly string[];
   /** Replaces `message` if the prompt is too long for an argument. The prompt is then on stdin and in `{scratch}/prompt.md`. */
   readonly longMessage: readonly string[] | undefined;
-  /**
-   * Describes the older command line that Skein 0.1.0 stored for this preset. A stored command line has that format if it starts
-   * with this `command` and does not contain the argument `lacks`. Its prefix is then replaced by the current command and
-   * options.
-   */
-  readonly released: { readonly command: readonly string[]; readonly lacks: string } | undefined;
   /** Arguments inserted before `message` when resuming a session. */
   readonly resume: readonly string[];
   /** Arguments inserted before `message` when not resuming, for a program that accepts an id for its new session. */

@@ -28,14 +28,6 @@ export function taskDirectory(places: Places, run: string, task: string): string
   return join(places.workspaces(run), 'tasks', taskSlug(task));
 }
 
-/**
- * The directory that earlier releases created for each attempt, named after its number. A run that was stopped under such a
- * release still refers to these paths.
- */
-export function attemptDirectory(places: Places, run: string, task: string, attemptNumber: number): string {
-  return join(places.workspaces(run), `${taskSlug(task)}-${attemptNumber}`);
-}
-
 export const runtimeGitPath = (places: Places, run: string): string => join(places.workspaces(run), 'runtime.git');
 /** The ref that keeps the commit with an attempt's change. */
 export const changeRef = (run: string, task: string, attemptNumber: number): string =>

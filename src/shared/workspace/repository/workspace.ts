@@ -16,9 +16,10 @@ import { mergeTrees } from './compose.ts';
 import { gitOk, repositoryAt, runtimeDirectory } from './git.ts';
 import { excludeRules, saveExcludeRules } from './ignore-rules.ts';
 import { type Entry, parseIndex } from './index-file.ts';
-import { attemptDirectory, runtimeGitPath, taskDirectory } from './names.ts';
+import { runtimeGitPath, taskDirectory } from './names.ts';
 import { removeInBackground, removeTree } from './remove-tree.ts';
 import { ancestorFolders } from './scrub.ts';
+import { attemptDirectory } from '../../../migrations/shared/workspace/repository/attempt-directories.ts';
 
 export interface WorkspaceOptions {
   readonly places: Places;
@@ -135,10 +136,7 @@ export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<w
   }
 }
 
-/**
- * Creates the activity that removes a workspace, unless a later attempt already owns the directory. Earlier releases had one
- * directory per attempt (`attemptDirectory`), which is removed too.
- */
+/** Creates the activity that removes a workspace, unless a later attempt already owns the directory. */
 export function discardActivity(options: { readonly places: Places }): ActivityFunction<work.DiscardPayload, null> {
   return async (payload) => {
     const attemptDir = taskDirectory(options.places, payload.run, payload.follows ?? payload.task);

@@ -144,22 +144,6 @@ describe('the reviewer', () => {
     const { task } = await review([REGRESSING_FIX], [UNIT_TEST + HOLD], { reproductions, args: ['--max-attempts=1'] });
     expect(task.needsReview).toEqual([{ kind: 'reviewer', detail: 'critic shows a regression: a unit' }]);
   });
-
-  it('only reads with SKEIN_REVIEWER_TESTS=false', async () => {
-    const top = project();
-    const args = [
-      'run',
-      '-m',
-      'Fix it',
-      '--agent',
-      `sh:${REGRESSING_FIX}`,
-      '--reviewer',
-      `sh:${UNIT_TEST}${PASS}`,
-      '--evidence=off',
-    ];
-    expect((await skeinInProcess(top, args, { SKEIN_REVIEWER_TESTS: 'false' })).code).toBe(0);
-    expect(git(top, 'diff', '--name-only', 'main', 'skein/1')).toBe('parse.js');
-  });
 });
 
 describe('skein check --reviewer', () => {

@@ -2,7 +2,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { withGoalModules } from '../../../../src/features/run/goals/engine/goal-modules.ts';
-import { relocated } from '../../../../src/features/run/goals/engine/goal-programs.ts';
+import { relocated } from '../../../../src/migrations/features/run/goals/engine/program-paths.ts';
 import { pack } from '../../../../src/features/run/goals/index.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 import { fleetOf, repository, request, shell } from '../repositories.ts';
@@ -36,7 +36,6 @@ describe('--goal with a module', () => {
     [['my/g.mjs x.js y'], { 'my/g.mjs': `export default { goals: [${goal('a')}] }` }, ['a x.js y']],
     [['./my goals/g.mjs#b x', './my goals/g.mjs#a'], { 'my goals/g.mjs': two }, ['b x', 'a']],
     [['./g.mjs'], { 'g.mjs': `export default { goals: [${goal('a')}, ${goal('b', undefined, 'runByDefault: true,')}] }` }, ['b']],
-    [['./g.mjs'], { 'g.mjs': "export default { name: 'old', says: 's', unasked: false, plan() {} }" }, ['old']],
     [['./g.cjs'], { 'g.cjs': `module.exports = ${goal('a')}` }, ['a']],
   ])('loads the goals for the arguments %j', async (goals, files, selected) => {
     expect(await load(goals, files)).toMatchObject({ ok: true, value: { goals: selected } });
@@ -51,6 +50,8 @@ describe('--goal with a module', () => {
     ['./g.mjs', 'export default 7', 'a goal must be an object with name, description and plan, not 7'],
     ['./g.mjs', 'export const pack = { goals: [] }', '"goals" must be a non-empty array'],
     ['./g.mjs', `export default ${goal('two words')}`, "a goal's name must be"],
+    ['./g.mjs', "export default { name: 'a', says: 's', plan() {} }", 'goal a: rename "says" to "description"'],
+    ['./g.mjs', `export default ${goal('a', undefined, 'unasked: true,')}`, 'goal a: rename "unasked" to "runByDefault"'],
     ['./g.mjs', "export default { name: 'a', plan() {} }", 'goal a: description must be a string'],
     ['./g.mjs', `export default ${goal('a', '[]')}`, 'goal a: plan must be a function, not []'],
     ['./g.mjs', `export default { goals: [${goal('a')}, ${goal('a')}] }`, 'two of its goals are named a'],

@@ -23,7 +23,7 @@ export function entryPositions(entries: EntryScope, before: string | null): stri
   const digits = (value: number | undefined): string => (value ?? 0).toString(36).padStart(STAMP_DIGITS, '0');
   const positions: string[] = [];
   for (const record of entries.scope.fold.records()) {
-    // An operation that an earlier release has compacted away has no timestamp, and counts as the oldest.
+    // A compacted operation may have no timestamp, and then counts as the oldest.
     const stamp = entries.scope.logs[Math.floor(record / DOTS_PER_LOG)]!.stamp(record % DOTS_PER_LOG);
     const position = `${digits(stamp.ms)}${digits(stamp.count)} ${entries.entryId(record)}`;
     if (before === null || position < before) positions.push(position);

@@ -61,7 +61,11 @@ import type { Value } from '../log/value-codec.ts';
 import { liveItems } from '../log/record-view.ts';
 import { type Change, nextWriter, type ScopeWriter, type WriteResult } from '../log/writer.ts';
 import { FactPeriods } from './fact-periods.ts';
-import { withDerivedEnd, type DatedValue, datedValues } from './fact-validity.ts';
+import {
+  withDerivedEnd,
+  type DatedValue,
+  datedValues,
+} from '../../../../migrations/features/memory/core/entries/fact-validity.ts';
 
 export interface ScopeRules extends DerivationRules {
   readonly conflicts: ConflictRules;

@@ -269,7 +269,7 @@ export class Erasures {
   }
 
   /**
-   * Whether a memory is a consolidation. Earlier releases did not mark consolidations, so the content decides:
+   * Whether a memory is a consolidation. The content decides:
    * - If some of its sources remain, they must all have the same content as the memory.
    * - If none remains, the memory must have the same content as the erased one (`gist`).
    */

@@ -5,10 +5,11 @@
  * then. The order is total, so values cannot end each other in a cycle.
  */
 import { compareStamps, type HybridStamp } from '../../../../core/structures/hybrid-clock.ts';
+import { placesAfterEndedValues } from '../../../../migrations/features/memory/core/entries/fact-places.ts';
 
 /**
  * Which values a fact may end. It is stored with the fact, so that every replica derives the same result.
- * - `null`: the fact was stored by an earlier release, or is a copy. Among such facts only `withDerivedEnd` applies.
+ * - `null`: the fact has none, as a copy or an import. Among such facts only `withDerivedEnd` applies.
  * - `false`: none.
  * - `true`: those that its `validFrom` follows.
  * - A timestamp: also, without a date, those written up to then, which its writer had seen. Concurrent values conflict.
@@ -73,7 +74,7 @@ export function derivePeriods(statements: readonly Statement[]): Map<string, Per
 
 function inTimeOrder(statements: readonly Statement[]): readonly Statement[] {
   const stated = statements.toSorted((a, b) => a.at - b.at || compareStamps(a.stamp, b.stamp) || (a.id < b.id ? -1 : 1));
-  const earlierReleaseDates = stated.flatMap(({ succession, date }) => (succession === null ? (date ?? []) : []));
+  const placeAfterEnded = placesAfterEndedValues(stated);
   let latest = -1;
   let future: number[] = [];
   const placed = stated.map((one) => {
@@ -83,10 +84,7 @@ function inTimeOrder(statements: readonly Statement[]): readonly Statement[] {
       if (one.succession !== false) future.push(one.date);
       return { one, place: one.date };
     }
-    // Earlier releases took the time of a statement as its date. It stays after the values that it has ended there.
-    if (one.validFrom !== null) {
-      for (const date of earlierReleaseDates) if (date < one.validFrom) latest = Math.max(latest, date + 0.5);
-    }
+    latest = Math.max(latest, placeAfterEnded(one));
     return { one, place: latest };
   });
   return placed.toSorted((a, b) => a.place - b.place).map(({ one }) => one);

@@ -10,8 +10,8 @@ import { isInstanceScope, isUserScope } from '../sharing/access.ts';
 import { factKey } from './conflicts.ts';
 import { hasValue, replacedIds } from './fact-fields.ts';
 import { derivePeriods, type Period, type Statement, type Succession } from './fact-order.ts';
+import { isTimeOfStatement } from '../../../../migrations/features/memory/core/entries/fact-validity.ts';
 
-const DAY_MS = 86_400_000;
 const ALL_SEEN: HybridStamp = { ms: Infinity, count: 0 };
 
 type Fact = Pick<memory.EngramRecord, 'scope' | 'author' | 'subject' | 'relation' | 'object' | 'tags'>;
@@ -38,7 +38,7 @@ export class FactPeriods {
   readonly #replacementsByTarget: LargeMap<string, Set<Replacement>> = new LargeMap();
   readonly #staleSeries = new Set<Series>();
   readonly #changed = new Set<string>();
-  /** Whether any memory has used these rules, which earlier releases do not apply. */
+  /** Whether any memory has a `succession` or replaces another. Otherwise nothing is derived. */
   isInUse = false;
 
   constructor(functional: ReadonlySet<string>) {
@@ -182,13 +182,4 @@ export function ownerKey({ scope, author }: Pick<Fact, 'scope' | 'author'>): str
 function seriesKey(fact: Fact): string {
   const tags = isUserScope(fact.scope) ? fact.tags.filter((tag) => !tag.startsWith('conversation:')) : fact.tags;
   return JSON.stringify([ownerKey(fact), factKey(fact.subject ?? '', fact.relation ?? ''), [...new Set(tags)].toSorted()]);
-}
-
-/**
- * Whether `validFrom` is only the time at which the fact was stated. An export writes the derived start of an undated value
- * there. `learnFacts` of earlier releases wrote the time of the message, and a date from the model as midnight.
- */
-function isTimeOfStatement({ validFrom, at, status, relation }: memory.EngramRecord): boolean {
-  if (validFrom === null || validFrom % DAY_MS === 0) return false;
-  return validFrom === at || (status === 'inferred' && relation === 'is' && Math.abs(at - validFrom) < DAY_MS);
 }

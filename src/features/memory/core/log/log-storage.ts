@@ -152,7 +152,7 @@ export class ScopeLogs {
     });
     for (const [key, proof] of forks) if (!this.#scope.takeFork(proof, now)) damaged.push(key);
     // Loading flags every log as changed. Keep the flag only where loading has removed erased payloads, so that those logs are
-    // stored again without them. Earlier releases left such payloads in the store when another host had erased them.
+    // stored again without them.
     for (const log of this.#scope.changed) if (log.rewritten.size === 0) this.#scope.changed.delete(log);
     return { operations, damaged };
   }

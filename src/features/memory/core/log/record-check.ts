@@ -22,6 +22,7 @@ import { Scope, type ScopeOptions } from '../scopes/scope.ts';
 import { BACKLOG_MARK_TABLE, GENERATION_TABLE, GROUP_KEY, memoryScopeTerms } from '../scopes/scope-registry.ts';
 import { type ScopeSummary, SUMMARY_TABLE } from '../scopes/scope-summary.ts';
 import { erasedIds } from './tombstones.ts';
+import { mayBeOutdated } from '../../../../migrations/features/memory/core/scopes/outdated-entries.ts';
 
 /** A time at which every operation is due. */
 export const END_OF_TIME: number = 2 ** 47;
@@ -122,7 +123,7 @@ export function checkRecords(
       } else if (stored === undefined) {
         if (!unreadable.has(id)) findings.push(`the memory ${id} in ${name} is in the signed log, but its record was deleted`);
       } else {
-        const changed = changedFields(stored, derived, replaced.has(id), summaries.get(name)?.hasPeriods !== true);
+        const changed = changedFields(stored, derived, replaced.has(id), mayBeOutdated(summaries.get(name)));
         if (changed.length === 0) memories += 1;
         else findings.push(`the memory ${id} in ${name} differs from its signed log in: ${changed.join(', ')}`);
       }
@@ -136,12 +137,11 @@ export function checkRecords(
   return { memories, pending, findings, erased };
 }
 
-/** `mayBeEarlier` is true if an earlier release, which knew no metadata, may have derived the entry. */
 function changedFields(
   stored: memory.EngramRecord,
   { engram, answers }: DerivedEntry,
   isReplaced: boolean,
-  mayBeEarlier: boolean,
+  mayLackMetadata: boolean,
 ): string[] {
   const signed = fitToRecord(engram);
   const differs = (field: keyof memory.EngramRecord): boolean => !equalJson(stored[field] ?? null, signed[field] ?? null);
@@ -160,7 +160,7 @@ function changedFields(
     authority: stored.authority > signed.authority,
     validFrom: (!mayGetPeriod || signed.validFrom !== null) && differs('validFrom'),
     validTo: mayGetPeriod ? (stored.validTo ?? Infinity) > (signed.validTo ?? Infinity) : differs('validTo'),
-    metadata: !(mayBeEarlier && stored.metadata === undefined) && differs('metadata'),
+    metadata: !(mayLackMetadata && stored.metadata === undefined) && differs('metadata'),
     archived: (!isInGroup || signed.archived) && differs('archived'),
     events: stored.document === signed.document && differs('events'),
     document: signed.document !== null && differs('document'),

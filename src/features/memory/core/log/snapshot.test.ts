@@ -37,7 +37,7 @@ function partsOf(scope) {
   return parts;
 }
 
-const cutsOf = (scope) => finish(readSnapshot(partsOf(scope), scope, true));
+const cutsOf = (scope) => finish(readSnapshot(partsOf(scope), scope));
 
 function merge(older, cuts, between = () => {}) {
   const into = fresh(older.options);
@@ -223,7 +223,7 @@ describe('a snapshot', () => {
 
   it('is rejected if its parts come from two different snapshots', () => {
     const [a, b] = ['a', 'b'].map((letter) => partsOf(aged(0, pages(letter))));
-    expect(finish(readSnapshot(a, fresh(), true))).toHaveLength(1);
-    expect(finish(readSnapshot([a[0], ...b.slice(1)], fresh(), false))).toBeNull();
+    expect(finish(readSnapshot(a, fresh()))).toHaveLength(1);
+    expect(finish(readSnapshot([a[0], ...b.slice(1)], fresh()))).toBeNull();
   });
 });

@@ -87,15 +87,8 @@ function* encodePieces(scope: Scope): Generator<Uint8Array, void> {
   yield writer.toBytes();
 }
 
-/**
- * Decodes a snapshot, or returns null if the parts do not form one. Yields the cost of each step. Older peers send no checksum,
- * so it is optional, unless the parts came from several transfers (`resumed`).
- */
-export function* readSnapshot(
-  parts: readonly Uint8Array[],
-  scope: Scope,
-  resumed: boolean,
-): Generator<number, readonly CompactedLog[] | null> {
+/** Decodes a snapshot, or returns null if the parts do not form one or lack its checksum. Yields the cost of each step. */
+export function* readSnapshot(parts: readonly Uint8Array[], scope: Scope): Generator<number, readonly CompactedLog[] | null> {
   const from = new ByteReader(concatParts(parts));
   const compactedLogs: CompactedLog[] = [];
   let checksum: Uint8Array = new Uint8Array(8);
@@ -107,7 +100,7 @@ export function* readSnapshot(
     checksum = checksumAfter(checksum, bytes, scope);
     yield compacted.rows.length * FOLD_COST;
   }
-  let matches = !resumed;
+  let matches = false;
   for (let remaining = from.varint(); remaining > 0 && !from.failed; remaining--) {
     const bytes = from.raw(8);
     if (from.varint() === CHECKSUM) matches = equalBytes(bytes, checksum);

@@ -4,7 +4,7 @@
  * - A *withdrawn* memory has one delete operation, and its text stays in the log.
  * - An *erased* memory has a second delete, which supersedes only the first delete. It tells every replica to also erase the
  * memory's copies, which are the memories made from it by sharing, promotion or consolidation. This tombstone survives
- * compaction, and earlier releases accept it.
+ * compaction.
  */
 import type { Millis } from '../../../../core/kernel/index.ts';
 import { formatEntryId, parseEntryId } from '../entries/entry-derivation.ts';

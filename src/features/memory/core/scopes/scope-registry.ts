@@ -45,6 +45,7 @@ import { openScope, type Quota } from './scope.ts';
 import { scopeHash, type ScopeTerms } from './scope-terms.ts';
 import type { CustomFold } from '../log/record-view.ts';
 import { AgentKeys } from '../sharing/agent-keys.ts';
+import { correctEntries, needsCorrection } from '../../../../migrations/features/memory/core/scopes/outdated-entries.ts';
 
 export const AHEAD_MS_MAX = 5_000; // tolerated clock skew; operations dated further ahead are held back, never rejected
 
@@ -190,10 +191,7 @@ export class ScopeRegistry {
       const mark = marks.get(this.#keyForName(name));
       this.#lazy.set(name, new LazyScope(summary ?? emptySummary(name), stored, mark));
       const settings = this.settings(name);
-      // An earlier release may have received facts from newer replicas, so a replicated scope is loaded once after an upgrade.
-      const isOutdated =
-        summary?.hasPeriods !== true &&
-        (settings.isRelayed === true || settings.replicas.length > 0 || settings.members !== null);
+      const isOutdated = needsCorrection(summary, settings);
       if (summary?.isEager !== false || mark !== undefined || isOutdated || !this.#options.isLazy(name, settings)) {
         eager.push(name);
       }
@@ -489,13 +487,10 @@ export class ScopeRegistry {
     const isUnfinished = lazy.mark !== undefined || scope.scope.changed.size > 0 || scope.scope.early().length > 0;
     if (lazy.mark !== undefined) this.#recovering.add(scope);
     const refreshed = lazy.mark === undefined ? scope.refresh() : null;
-    // The summary is stored before any corrections are, so only a later load can confirm them.
-    const hasPeriods =
-      lazy.summary.hasPeriods === true ||
-      (refreshed !== null && (!scope.periods.isInUse || !this.#correctPeriods(scope, refreshed)));
+    const { hasPeriods, isDirty, opened } = correctEntries(scope, lazy.summary, refreshed, this.#stored);
+    if (opened !== null) this.#unreported.push({ scope, engrams: [], gone: [], opened, closed: [], moved: false, whole: true });
     this.#summarize(scope, scope.scope.logs, deferred, { ...emptySummary(name), isEager, hasPeriods });
-    const hasHiddenMetadata = lazy.summary.hasPeriods !== true && scope.invalidateWithMetadata();
-    if (isUnfinished || hasHiddenMetadata) this.#dirty.add(scope); // `flush` finishes the work
+    if (isUnfinished || isDirty) this.#dirty.add(scope); // `flush` finishes the work
     onLoaded(name, wasDormant);
   }
 
@@ -518,20 +513,6 @@ export class ScopeRegistry {
   #dependsOnOthers(entry: Pick<EntryDraft, 'type' | 'subject' | 'relation' | 'object' | 'sources' | 'links'>): boolean {
     const { type, sources = [] } = entry;
     return type === 'procedural' || sources.length > 0 || hasValue(entry) || replacedIds(entry).length > 0;
-  }
-
-  /**
-   * Corrects the entries and conflicts that an earlier release derived from facts that newer replicas had written. Returns whether
-   * any entry was wrong.
-   */
-  #correctPeriods(scope: EntryScope, { engrams, opened }: EntryChanges): boolean {
-    const status = (entry: memory.EngramRecord | null): string =>
-      JSON.stringify([entry?.validFrom, entry?.validTo, entry?.archived, entry?.values]);
-    const wrong = engrams.filter((entry) => status(entry) !== status(getRecord(this.#stored, contract.ENGRAM_TABLE, entry.id)));
-    for (const { id } of wrong) scope.invalidate(id);
-    this.#dirty.add(scope);
-    this.#unreported.push({ scope, engrams: [], gone: [], opened, closed: [], moved: false, whole: true });
-    return wrong.length > 0;
   }
 
   #store({ engrams, gone }: EntryChanges, out: Out): void {

@@ -29,7 +29,7 @@ export type ScopeSummary = {
    * histories of a log.
    */
   readonly isEager: boolean;
-  /** Not true if an earlier release derived the scope's entries, without `fact-periods.ts` and without their metadata. */
+  /** True once the stored entries are known to have their periods and metadata. See `correctEntries`. */
   readonly hasPeriods?: boolean;
 };
 

@@ -142,7 +142,7 @@ export function requestingUser({ instance }: Requester): string | null {
   return isUserInstance(instance) ? instance.slice(USER_PREFIX.length) : null;
 }
 
-/** One agent's memory of one user. As an instance scope, it is private on the hosts of earlier releases too. */
+/** One agent's memory of one user. It is an instance scope, and so private. */
 function userAgentScope(hash: string, path: string): string {
   const isPlain = path.length <= AGENT_PATH_CHARS_MAX && PLAIN_INSTANCE.test(path) && !isHashedInstance(path);
   return `${scopeOfUserHash(hash)}/agent/${isPlain ? path : `~${hashInstanceId(path)}`}`;

@@ -28,7 +28,7 @@ const NOTICE_TIMER = 'given ';
 const OFFER_TTL_MS: Millis = 7 * 86_400_000;
 // How often an unconfirmed notice is sent again, because an undelivered message expires after a day at most.
 const NOTICE_EVERY: Millis = 12 * 3_600_000;
-/** Special share ids that mark an erasure notice and its confirmation. Hosts of earlier releases ignore them. */
+/** Special share ids that mark an erasure notice and its confirmation. */
 const ERASED = 'erased';
 const CONFIRMED = 'erasure-confirmed';
 const OFFERS_MAX = 1024; // beyond this, the sender is told to retry later

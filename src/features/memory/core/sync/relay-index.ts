@@ -168,7 +168,7 @@ export class RelayIndex {
    */
   *#takeSnapshot(name: string, bytes: Uint8Array, turn: { readonly at: RelayTurn }): Generator<number, void> {
     const older = prepareSharedScope(name, [], turn.at);
-    const compactedLogs = yield* readSnapshot([bytes], older.scope, true);
+    const compactedLogs = yield* readSnapshot([bytes], older.scope);
     if (compactedLogs === null) throw new BadRow(`the snapshot of ${name} is damaged`);
     const names = compactedLogs.map((compacted) => compacted.name);
     prepareSharedScope(name, names, turn.at);

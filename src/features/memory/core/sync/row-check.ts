@@ -106,8 +106,7 @@ function parseRow({ key, bytes }: Row): { key: string; name: string; segment: Se
 /** Merges a snapshot into the scope, and returns whether it is valid. */
 function takeSnapshot(bytes: Uint8Array, scope: Scope): boolean {
   const empty = scratchScope(scope.terms.name, scope.options.crypto);
-  const requiresChecksum = true;
-  const logs = finish(readSnapshot([bytes], empty, requiresChecksum));
+  const logs = finish(readSnapshot([bytes], empty));
   return logs !== null && finish(mergeSnapshot(logs, empty, scope, END_OF_TIME, () => {})).outcome !== 'forged';
 }
 

@@ -76,8 +76,6 @@ interface Download {
   readonly erasures: number;
   /** How many parts are in the store. */
   stored: number;
-  /** Whether the download continues from parts that arrived before a pause or a restart. */
-  resumed: boolean;
   /**
    * The outstanding request: when it was sent, when the peer last answered, and the retry timeout. Null while the download is
    * paused.
@@ -121,7 +119,6 @@ export class SnapshotTransfers {
     const download = this.#downloads.get(scope) ?? this.#begin(peer, scope, 1);
     download.parts.push(fromBase64(bytes) ?? new Uint8Array(0));
     download.stored = part + 1;
-    download.resumed = true;
   }
 
   get merging(): boolean {
@@ -175,7 +172,8 @@ export class SnapshotTransfers {
 
   /** Called when the connection to the peer opens or closes. The next sync can then request a snapshot without delay. */
   reconnected(peer: string): void {
-    for (const download of this.#downloads.values()) if (download.peer === peer && download.merge === null) pause(download);
+    for (const download of this.#downloads.values())
+      if (download.peer === peer && download.merge === null) download.request = null;
     for (const [key, each] of this.#unusedSnapshots) if (key.startsWith(`${peer} `)) each.at = -Infinity;
   }
 
@@ -276,7 +274,7 @@ export class SnapshotTransfers {
       if (merge !== null) {
         this.#requestPart(name, download, turn);
       } else if (now - request.heardAt >= 2 * PEER_TIMEOUT_MS) {
-        pause(download);
+        download.request = null;
       } else if (now - request.askedAt >= request.wait) {
         request.wait = Math.min(WAIT_MAX, request.wait * 2);
         this.#requestPart(name, download, turn);
@@ -292,7 +290,7 @@ export class SnapshotTransfers {
 
   #begin(peer: string, name: string, attempt: number): Download {
     const erasures = this.#erasureCount(name);
-    const download = { peer, parts: [], attempt, erasures, stored: 0, resumed: false, request: null, merge: null };
+    const download = { peer, parts: [], attempt, erasures, stored: 0, request: null, merge: null };
     this.#downloads.set(name, download);
     return download;
   }
@@ -323,9 +321,9 @@ export class SnapshotTransfers {
 
   /** Merges a complete download and yields the cost of each step. `turn.at` is the turn in which the current step runs. */
   *#merge(name: string, download: Download, turn: { readonly at: Turn }): Generator<number, void> {
-    const { peer, parts, resumed, attempt } = download;
+    const { peer, parts, attempt } = download;
     const currentScope = this.#scopes.get(name)!.scope;
-    const compactedLogs = yield* readSnapshot(parts, currentScope, resumed);
+    const compactedLogs = yield* readSnapshot(parts, currentScope);
     if (compactedLogs === null) {
       this.#discard(name, turn.at);
       if (attempt < ATTEMPTS_MAX) this.#resume(name, this.#begin(peer, name, attempt + 1), turn.at);
@@ -412,11 +410,6 @@ export class SnapshotTransfers {
 
 function operationsIn({ logs }: Scope): number {
   return logs.reduce((sum, { length }) => sum + length, 0);
-}
-
-function pause(download: Download): void {
-  download.request = null;
-  download.resumed = download.parts.length > 0;
 }
 
 function partKey(name: string, part: number): string {

@@ -12,7 +12,7 @@ import { LONG_TERM_PREFIX } from './terms.ts';
 const LAYOUT = 5; // the file format version; an older file is rebuilt, and a newer one rejected
 /**
  * Precedes the saved position. A release with other filter tokens thus finds the index out of date, and indexes again the memories
- * whose fingerprints differ. Unlike a new `LAYOUT`, this lets an earlier release open the file.
+ * whose fingerprints differ. Unlike a new `LAYOUT`, this keeps the rest of the index.
  */
 const TOKENS_VERSION = '2 ';
 /** A length class is a memory's number of terms, rounded on a logarithmic scale. */

@@ -60,8 +60,7 @@ interface PendingAttempt extends Pick<Supervision, 'onUsage' | 'askMemory'> {
 
 /** One `skein worker` process, which may outlive a connection. */
 interface Session {
-  /** Undefined for a worker that cannot be reattached. */
-  readonly id: string | undefined;
+  readonly id: string;
   readonly line: MachineConnection<ToWorker, FromWorker>;
   /** Null while disconnected. */
   stream: CommandStream | null;
@@ -69,8 +68,6 @@ interface Session {
   readonly places: number;
   /** The commits that the worker is known to have. */
   readonly tips: Set<string>;
-  /** Whether the worker waits for `go` before it starts an agent. */
-  readonly confirms: boolean;
 }
 
 export class Machine {
@@ -127,7 +124,7 @@ export class Machine {
 
     const cancelTimeout = afterAwake(CONNECT_MS, () => fail(`no response within ${CONNECT_MS / 1000} s`));
     try {
-      const { version, places, sandbox, tips, confirms = false, session: id } = await hello.promise;
+      const { version, places, sandbox, tips, session: id } = await hello.promise;
       if (version !== this.#version) {
         throw new Error(`it has skein ${version} and this machine has ${this.#version}; install the same version on both`);
       }
@@ -138,15 +135,14 @@ export class Machine {
       }
 
       const earlier = this.#session;
-      const earlierId = id === undefined ? undefined : earlier?.id;
-      if (earlierId !== undefined) line.send({ do: 'reattach', session: earlierId });
-      if (earlier !== null && earlierId !== undefined && (await reattached.promise)) {
+      if (earlier !== null) line.send({ do: 'reattach', session: earlier.id });
+      if (earlier !== null && (await reattached.promise)) {
         line.close();
         earlier.stream = stream;
         earlier.line.reattach(stream.stream, 'calls');
       } else {
         this.#interrupt(`the connection to ${this.name} was lost, and its worker has ended`);
-        this.#session = { id, line, stream, places, tips: new Set(tips), confirms };
+        this.#session = { id, line, stream, places, tips: new Set(tips) };
       }
       this.#stopWaiting();
       if (this.#isClosed) await this.close(); // closed while connecting
@@ -219,7 +215,7 @@ export class Machine {
     io: ActivityIo,
     { halted, isStolen, onUsage, askMemory }: Supervision,
   ): Promise<{ readonly done: FromWorker & { do: 'done' }; readonly body: Buffer } | null> {
-    const { line: channel, tips, confirms } = this.#session!;
+    const { line: channel, tips } = this.#session!;
     const id = this.#nextAttemptId++;
     const ended = Promise.withResolvers<readonly [Ended, Buffer] | null>();
     ended.promise.catch(() => {});
@@ -269,8 +265,8 @@ export class Machine {
         tips.add(missing[i]!);
       }
 
-      channel.send({ do: 'try', id, workspace, agent, limits, confirm: confirms });
-      stage = confirms ? 'preparing' : 'started';
+      channel.send({ do: 'try', id, workspace, agent, limits });
+      stage = 'preparing';
       io.signal.addEventListener('abort', stop, { once: true });
       if (io.signal.aborted || haltReason !== '') stop();
 

@@ -38,14 +38,12 @@ export type ToWorker =
   /** Comes with a git pack of a base commit, which the worker stores for later clones. */
   | { readonly do: 'keep' }
   | {
-      /** Starts an attempt: the worker prepares a clone and runs the agent in it. */
+      /** Starts an attempt: the worker prepares a clone, answers `ready`, and runs the agent after `go`. */
       readonly do: 'try';
       readonly id: number;
       readonly workspace: work.WorkspacePayload;
       readonly agent: work.AgentPayload;
       readonly limits: work.Limits;
-      /** If true, the worker answers `ready` when the clone is prepared, and waits for `go` before it starts the agent. */
-      readonly confirm?: boolean;
     }
   | { readonly do: 'go'; readonly id: number }
   | { readonly do: 'answer'; readonly call: number; readonly answer: ControlAnswer }
@@ -62,10 +60,8 @@ export type FromWorker =
       readonly sandbox: work.RunSpec['sandbox'];
       /** Commits that the worker already has, so that their history need not be sent. */
       readonly tips: readonly string[];
-      /** True if the worker supports `confirm`. */
-      readonly confirms?: boolean;
-      /** Names the worker for `reattach`. Version 0.6.0 has none. */
-      readonly session?: string;
+      /** Names the worker for `reattach`. */
+      readonly session: string;
     }
   /** If `isFound`, the rest of the connection belongs to the earlier worker. */
   | { readonly do: 'reattach'; readonly isFound: boolean }
@@ -236,7 +232,7 @@ export async function workFor(
         throw new InterruptedError(`the base commit could not be stored on the worker: ${cause.message}`);
       });
       const { path } = await table['work.workspace']({ ...workspace, ...localFields }, io);
-      if (message.confirm === true) await waitForGo(id, signal);
+      await waitForGo(id, signal);
       if (signal.aborted) {
         await table['work.discard']({ run, task: agent.task.id, fence: workspace.fence }, io);
         throw new InterruptedError('the attempt was stopped before its agent started');
@@ -276,7 +272,7 @@ export async function workFor(
     }
   };
 
-  channel.send({ do: 'hello', version, places: defaultConcurrency().agentsMax, sandbox, tips, confirms: true, session });
+  channel.send({ do: 'hello', version, places: defaultConcurrency().agentsMax, sandbox, tips, session });
   await disconnected.promise;
 
   clearTimeout(reattachTimer);

@@ -18,7 +18,8 @@ export async function brokenPostinstall(
   const failures = after?.postinstall?.filter(({ problem }) => problem !== null) ?? [];
   if (failures.length === 0 || payload.sandbox !== 'full') return { broken: [], added: [] };
 
-  // A baseline that is taken on demand may consist of the change's own verdicts, and one of 0.5.0 names no scripts.
+  // A baseline that is taken on demand may consist of the change's own verdicts. A baseline that names no scripts says
+  // nothing about them.
   let tree = payload.baseOnDemand?.tree;
   if (before?.postinstall === undefined && payload.single !== undefined) {
     tree ??= (await readCommit(io, payload.single.parent, { cwd: payload.repository, asUser: true })).tree;

@@ -24,7 +24,7 @@ import { findNewFlakes } from './new-flakes.ts';
 import { postinstallProblems } from './postinstall.ts';
 import { CheckRuns } from './retry.ts';
 import { classifyCommand, inspectsFiles } from './detection/script.ts';
-import { renewTextBaseline } from './text-baselines.ts';
+import { renewTextBaseline } from '../../../../migrations/features/run/checks/io/text-baselines.ts';
 import { Diagnosis } from './unusable.ts';
 import {
   type VerdictWithSpec,
@@ -36,6 +36,7 @@ import {
   testsInState,
   type Verdict,
 } from './verdicts.ts';
+import { withSpecs } from '../../../../migrations/features/run/checks/io/stored-checks.ts';
 
 export interface CheckRules {
   readonly judge: LandingRule;
@@ -232,16 +233,6 @@ function withNote(verdict: work.VerdictSummary, notes: Examined['checkNotes'] = 
   if (!Object.hasOwn(notes, verdict.check)) return verdict;
   const note = notes[verdict.check]!.slice(0, DETAIL_MAX);
   return { ...verdict, cause: verdict.cause === '' ? note : `${verdict.cause}; ${note}` };
-}
-
-/**
- * Attaches its check spec to each verdict. If a verdict was stored without its spec, the run's check of the same name is used.
- */
-function withSpecs(verdicts: readonly Verdict[], checks: readonly work.CheckSpec[]): VerdictWithSpec[] {
-  return verdicts.flatMap((verdict) => {
-    const spec = verdict.spec ?? checks.find(({ name }) => name === verdict.check);
-    return spec === undefined ? [] : [{ ...verdict, spec }];
-  });
 }
 
 const isShared = ({ source }: work.CheckSpec): boolean => source !== TASK_SOURCE;

@@ -35,3 +35,4 @@ export { findServer, installCommand } from './services/installed-servers.ts';
 export { appliesMigrations, projectJob } from './services/jobs.ts';
 export { serviceTitle } from './services/service-table.ts';
 export { withJob } from './services/with-job.ts';
+export { withSpecs } from '../../../../migrations/features/run/checks/io/stored-checks.ts';

@@ -22,8 +22,8 @@ import { type Cause, causeOutsideCode, type CheckEnvironment, isServiceVariable 
 import { hasTestFiles } from './test-files.ts';
 import { verdictKey } from './verdict-cache.ts';
 import { type VerdictWithSpec, summarizeVerdict, testedNothing, type Verdict } from './verdicts.ts';
-import { isDetected } from './detection/redetect.ts';
 import { CI_FILE } from './detection/detect.ts';
+import { isOptionalCheck } from '../../../../migrations/features/run/checks/io/stored-checks.ts';
 
 const OUTPUT_LINES = 20;
 /** How many unusable checks have their output quoted. More would not fit in a record. */
@@ -200,9 +200,7 @@ function mayTestNothing(spec: work.CheckSpec, all: readonly VerdictWithSpec[]): 
  */
 export function isSetAside(baseline: VerdictWithSpec): boolean {
   const { spec, status } = baseline;
-  // Runs of earlier releases did not store `make lint` as optional.
-  const isOptional = spec.optional ?? (/^(?:make|just) lint$/.test(spec.command) && isDetected(spec));
-  if (!isOptional || status === 'green') return false;
+  if (!isOptionalCheck(spec) || status === 'green') return false;
   return passesInCi(spec) || withoutResult(baseline, spec) !== null;
 }
 

@@ -478,7 +478,7 @@ export class Landing {
     const tipBaseline =
       found?.next === undefined ? merged : advanceBaseline(merged ?? currentTipBaseline(run), found.next, last.verdicts);
     this.#state.putRun({ ...run, tipTree: tree, ...(tipBaseline === undefined ? {} : { tipBaseline }) });
-    // Without `found`, the new tip's results are unknown. They were lost, or an earlier release of Skein ran the check.
+    // Without `found`, the new tip's results are unknown.
     if (found === undefined) this.#baselines.remeasure(tree);
 
     const nextQueued = this.#state.queued()[0];

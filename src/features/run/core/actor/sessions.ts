@@ -118,8 +118,7 @@ export class RunSessions {
     if (run.baseline === null && hadEnded) this.#baselines.start((sittings - 1) * BASELINE_FENCES_PER_SESSION + 1);
     // Run the checks on the head of the run's branch again in two cases:
     // - A check gave no usable result, and the user may have repaired it.
-    // - `tipTree` is given. That marks a run from an earlier release, which may have landed changes without updating the
-    // baseline.
+    // - `tipTree` is given. The run's record lacked it, so its baseline has not followed the landed changes either.
     if (run.baseline !== null && (tipTree !== undefined || currentTipBaseline(run).unusable.length > 0)) {
       this.#baselines.remeasure(run.tipTree ?? tipTree);
     }

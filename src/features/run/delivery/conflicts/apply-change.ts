@@ -50,7 +50,7 @@ export async function applyChange(io: GitIo, options: ObjectOptions, request: Ch
   const merged = isMerge ? await mergeCommits(io, options, onto, change) : await mergeTrees(io, options, request);
   if (base === onto && merged.ok) return { tree: merged.tree, conflicts: [], combined: [] };
   const conflicts = new Set(merged.ok ? [] : merged.conflicts);
-  const { drivers, withoutBase } = await readAttributes(io, options, request, conflicts);
+  const drivers = await readMergeDrivers(io, options, request, conflicts);
 
   const edits = new Map<string, TreeEntry | null>();
   for (const [path, driver] of drivers) {
@@ -88,7 +88,7 @@ export async function applyChange(io: GitIo, options: ObjectOptions, request: Ch
       theirs: await files.edits(text.base, text.theirs),
       unshared: text.unshared,
       keeps: editsToKeep(path, driver, combines, versions.base === undefined),
-      labels: { ours: onto, theirs: change, ...(!withoutBase.has(path) && { base }) },
+      labels: { ours: onto, theirs: change, base },
     });
     const lacksFinalNewline = status !== 'conflict' && text.ours.lacksFinalNewline && text.theirs.lacksFinalNewline;
     edits.set(path, { mode: text.mode, sha: await files.write({ lines, lacksFinalNewline }) });
@@ -111,21 +111,14 @@ function editsToKeep(path: string, driver: MergeDriver | undefined, combines: wo
   return combines === 'all' && !isNew && isJudgedByTests(path) ? 'code' : 'own';
 }
 
-interface MergeAttributes {
-  /** A custom driver is a program, so it counts as git's text merge. */
-  readonly drivers: Map<string, MergeDriver>;
-  /** The files with `conflict-style=merge`, whose markers do not show the base. */
-  readonly withoutBase: Set<string>;
-}
-
-/** Reads the attributes of the files that both sides changed. */
-async function readAttributes(
+/** Reads the drivers of the files that both sides changed. A custom driver is a program, so it counts as git's text merge. */
+async function readMergeDrivers(
   io: GitIo,
   options: ObjectOptions,
   { attributes, base, onto, change }: ChangeToApply,
   conflicts: ReadonlySet<string>,
-): Promise<MergeAttributes> {
-  const found: MergeAttributes = { drivers: new Map(), withoutBase: new Set() };
+): Promise<Map<string, MergeDriver>> {
+  const found = new Map<string, MergeDriver>();
   if (attributes === undefined) return found;
   if (![...(await listBlobIds(io, options, attributes)).keys()].some((path) => baseName(path) === '.gitattributes')) {
     return found;
@@ -144,14 +137,12 @@ async function readAttributes(
   try {
     await gitOk(io, ['read-tree', attributes], withIndex);
     const stdin = [...paths].join('\0');
-    const args = ['check-attr', '--cached', '-z', '--stdin', 'merge', 'conflict-style'];
+    const args = ['check-attr', '--cached', '-z', '--stdin', 'merge'];
     const fields = (await gitOk(io, args, { ...withIndex, stdin })).split('\0');
     for (let at = 0; at + 2 < fields.length; at += 3) {
-      const [path = '', name, value] = fields.slice(at, at + 3);
-      if (name === 'conflict-style' && value === 'merge') found.withoutBase.add(path);
-      if (name !== 'merge') continue;
-      if (value === 'union') found.drivers.set(path, 'union');
-      if (value === 'binary' || value === 'unset') found.drivers.set(path, 'binary');
+      const [path = '', , value] = fields.slice(at, at + 3);
+      if (value === 'union') found.set(path, 'union');
+      if (value === 'binary' || value === 'unset') found.set(path, 'binary');
     }
     return found;
   } finally {

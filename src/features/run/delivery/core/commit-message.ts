@@ -85,7 +85,7 @@ export function wrapBody(body: string): string {
 }
 
 /**
- * Replaces what stands above the trailers of a task's commit. `template` is like `commit-message`. Trailers of earlier releases are
+ * Replaces what stands above the trailers of a task's commit. `template` is like `commit-message`. Long trailers are
  * shortened too, because they may be what a hook objects to.
  */
 export function reworded(message: string, template: string, { run, task, merge }: Omit<BodyFacts, 'attempt'>): string {

@@ -25,8 +25,7 @@ export interface LineMerge {
    * - `none`: none.
    */
   readonly keeps: 'union' | 'prose' | 'code' | 'own' | 'none';
-  /** Without `base`, the markers do not show the base's lines. */
-  readonly labels: { readonly ours: string; readonly theirs: string; readonly base?: string };
+  readonly labels: { readonly ours: string; readonly theirs: string; readonly base: string };
 }
 
 export interface MergedLines {
@@ -129,7 +128,7 @@ function mergeRegion({ base, unshared, keeps, labels }: LineMerge, region: Regio
   const original = base.slice(region.start, region.end).filter((line) => !isLeftOut(line));
   const marked = [
     [`<<<<<<< ${labels.ours}${ending}`, ...ours.slice(shared)],
-    labels.base === undefined ? [] : [`||||||| ${labels.base}${ending}`, ...original],
+    [`||||||| ${labels.base}${ending}`, ...original],
     [`=======${ending}`, ...incoming.slice(shared)],
   ];
   return { lines: [ours.slice(0, shared), ...marked, `>>>>>>> ${labels.theirs}${ending}`].flat(), status: 'conflict' };

@@ -13,8 +13,8 @@ const AGENT_MS = 300_000;
 
 export const codemod: Goal = {
   name: 'codemod',
-  says: 'apply an ast-grep rule or a jscodeshift transform',
-  unasked: false,
+  description: 'apply an ast-grep rule or a jscodeshift transform',
+  runByDefault: false,
   async plan(scene) {
     const { argument, repository } = scene;
     if (argument === null || argument === '') {

@@ -12,6 +12,7 @@ type Fields = Readonly<Record<string, unknown>>;
 
 const NAME = /^[A-Za-z0-9][\w.-]{0,63}$/;
 const LISTS: readonly string[] = ['probes', 'agents', 'checks', 'services', 'notes'];
+const RENAMED = { says: 'description', unasked: 'runByDefault' };
 const TIMEOUT_MS = 5 * 60_000;
 const DESCRIPTION_MAX = 200; // the limit of `ProbeSpec.says`
 
@@ -30,51 +31,49 @@ export function defineGoal(definition: GoalDefinition): Goal {
   return goalFrom(definition);
 }
 
-/**
- * Like `defineGoal`, for a value of unknown shape. It also accepts a finished `Goal`, in which `description` is named `says` and
- * `runByDefault` is named `unasked`.
- */
+/** Like `defineGoal`, for a value of unknown shape. */
 export function goalFrom(value: unknown): Goal {
   if (!isObject(value)) {
     throw new InvalidOptionError(`a goal must be an object with name, description and plan, not ${formatValue(value)}`);
   }
-  const { name, plan } = value;
-  const description = value.description ?? value.says;
-  const unasked = value.runByDefault ?? value.unasked ?? false;
+  const { name, description, runByDefault = false, plan } = value;
   if (typeof name !== 'string' || !NAME.test(name)) {
     throw new InvalidOptionError(`a goal's name must be 1 to 64 letters, digits, ".", "_" or "-", not ${formatValue(name)}`);
   }
+  // Other fields are the goal's own, which `plan` may read from `this`.
+  const renamed = Object.entries(RENAMED).find(([old]) => old in value);
+  if (renamed !== undefined) throw new InvalidOptionError(`goal ${name}: rename "${renamed[0]}" to "${renamed[1]}"`);
   if (typeof description !== 'string' || description === '' || description.length > DESCRIPTION_MAX) {
     throw new InvalidOptionError(
       `goal ${name}: description must be a string of 1 to ${DESCRIPTION_MAX} characters, not ${formatValue(description)}`,
     );
   }
-  if (typeof unasked !== 'boolean') {
-    throw new InvalidOptionError(`goal ${name}: runByDefault must be a boolean, not ${formatValue(unasked)}`);
+  if (typeof runByDefault !== 'boolean') {
+    throw new InvalidOptionError(`goal ${name}: runByDefault must be a boolean, not ${formatValue(runByDefault)}`);
   }
   if (typeof plan !== 'function') throw new InvalidOptionError(`goal ${name}: plan must be a function, not ${formatValue(plan)}`);
   return {
     name,
-    says: description,
-    unasked,
+    description,
+    runByDefault,
     async plan(scene) {
       const programs: unknown = await plan.call(value, scene);
       const unknown = Object.keys(isObject(programs) ? programs : {}).find((key) => !LISTS.includes(key));
       if (unknown !== undefined) {
         throw new InvalidOptionError(`plan() returned the unknown field "${unknown}" (known: ${LISTS.join(', ')})`);
       }
-      return planFrom(programs, { name, says: description }, scene.argument);
+      return planFrom(programs, { name, description }, scene.argument);
     },
   };
 }
 
 /** Returns a validated copy of what `plan()` returned, with defaults. Throws a TypeError that names the invalid field. */
-export function planFrom(value: unknown, goal: Pick<Goal, 'name' | 'says'>, argument: GoalScene['argument']): GoalPlan {
+export function planFrom(value: unknown, goal: Pick<Goal, 'name' | 'description'>, argument: GoalScene['argument']): GoalPlan {
   if (!isObject(value)) {
     throw new InvalidOptionError(`plan() must return an object such as { probes, agents }, not ${formatValue(value)}`);
   }
 
-  const { name, says: description } = goal;
+  const { name, description } = goal;
   return {
     probes: readSpecs<work.ProbeSpec>(value, 'probes', work.ProbeSpec, () => ({
       name,

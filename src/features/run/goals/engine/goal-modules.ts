@@ -153,14 +153,14 @@ function goalsIn(module: Readonly<Record<string, unknown>>): Goal[] {
   return Array.from(exported.goals as unknown[], goalFrom);
 }
 
-/** Selects the goal called `name`. Without a name, selects the module's only goal, or those that run by default (`unasked`). */
+/** Selects the goal called `name`. Without a name, selects the module's only goal, or those that run by default. */
 function select(goals: readonly Goal[], source: string, name: string | undefined): Outcome<readonly Goal[]> {
-  const selected = goals.filter((goal) => (name === undefined ? goals.length === 1 || goal.unasked : goal.name === name));
+  const selected = goals.filter((goal) => (name === undefined ? goals.length === 1 || goal.runByDefault : goal.name === name));
   if (selected.length > 0) return { ok: true, value: selected };
   return refuse({
     kind: 'usage',
     what: name === undefined ? `${source} has ${goals.length} goals and none runs by default` : `${source} has no goal "${name}"`,
-    details: goals.map((goal) => `--goal ${source}#${goal.name}    ${goal.says}`),
+    details: goals.map((goal) => `--goal ${source}#${goal.name}    ${goal.description}`),
     next: 'choose one of these',
   });
 }

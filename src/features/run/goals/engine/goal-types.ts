@@ -16,10 +16,10 @@ export interface GoalPack {
 export interface Goal {
   /** The value of `--goal` that selects it, such as `types`. */
   readonly name: string;
-  /** One line that states what the goal looks for: `description` in a `GoalDefinition`. */
-  readonly says: string;
-  /** Whether the goal runs when the user gives neither tasks nor goals: `runByDefault` in a `GoalDefinition`. */
-  readonly unasked: boolean;
+  /** One line that states what the goal looks for. */
+  readonly description: string;
+  /** Whether the goal runs when the user gives neither tasks nor goals. */
+  readonly runByDefault: boolean;
   /** A broader goal that finds all the tasks of this one. If both are requested, only the broader one is planned. */
   readonly partOf?: Goal;
   /** Returns the programs to run. A goal that does not apply to the repository returns only `notes`. */

@@ -12,14 +12,14 @@ import { refuse } from '../../../../platform/problem.ts';
 import type { Outcome } from '../../../../platform/types.ts';
 import type { RunRequest } from '../../types.ts';
 
-/** Returns the requested goals. If the request has neither goals nor tasks, returns the goals that run by default (`unasked`). */
+/** Returns the requested goals. If the request has neither goals nor tasks, returns the goals that run by default. */
 export function wantedGoals(
   request: RunRequest,
   hasTasks: boolean,
 ): Outcome<readonly { readonly goal: Goal; readonly argument: string | null }[]> {
   const known = request.packs.flatMap((pack) => pack.goals);
   if (request.goals.length === 0) {
-    const defaults = hasTasks ? [] : known.filter((goal) => goal.unasked);
+    const defaults = hasTasks ? [] : known.filter((goal) => goal.runByDefault);
     return { ok: true, value: defaults.map((goal) => ({ goal, argument: null })) };
   }
   const wanted: { goal: Goal; argument: string | null }[] = [];
@@ -27,7 +27,7 @@ export function wantedGoals(
     const [name = '', ...rest] = text.trim().split(/\s+/);
     const goal = known.find((each) => each.name === name);
     if (goal === undefined) {
-      const lines = known.map((each) => `--goal ${each.name}`.padEnd(20) + each.says);
+      const lines = known.map((each) => `--goal ${each.name}`.padEnd(20) + each.description);
       return refuse({
         kind: 'usage',
         what: `unknown goal "${name}"`,

@@ -11,8 +11,8 @@ const RUNS_MS = 900_000;
 
 export const health: Goal = {
   name: 'health',
-  says: 'flaky and slow tests, check durations, import cycles, missing checks',
-  unasked: true,
+  description: 'flaky and slow tests, check durations, import cycles, missing checks',
+  runByDefault: true,
   plan: ({ checks }) =>
     Promise.resolve({
       ...EMPTY_PLAN,

@@ -11,6 +11,7 @@ import { type Checkout, runCheck, type RunCheckOptions } from '../../checks/io/r
 import type { Checks } from '../../checks/io/checker.ts';
 import { type VerdictWithSpec, testsInState, type Verdict } from '../../checks/io/verdicts.ts';
 import { TreeEditor } from '../../checks/io/mixed-trees.ts';
+import { withSpecs } from '../../../../migrations/features/run/checks/io/stored-checks.ts';
 
 const SLOW_CHECK_MS = 5000; // a faster test check is only run in full
 const AFFECTED_SHARE_MAX = 0.5; // skip the early run if more than this share of the test files is affected
@@ -23,12 +24,10 @@ const DEFINES_COMMANDS = /(?:^|\/)(?:package\.json|[^/]*\.config\.[^/]+|\.[^/]*r
 export function slowChecks({ serial, paths, checks }: work.VetPayload, baseline: readonly Verdict[]): VerdictWithSpec[] {
   // If checks must run serially, a concurrent run could cause failures that would be blamed on the change.
   if (serial || paths.some((path) => DEFINES_COMMANDS.test(path))) return [];
-  return baseline.flatMap((verdict) => {
-    const spec = verdict.spec ?? checks.find(({ name }) => name === verdict.check);
-    const isWorthwhile =
-      spec?.kind === 'tests' && verdict.status === 'green' && verdict.durationMs > SLOW_CHECK_MS && runnerOf(spec) !== null;
-    return isWorthwhile ? [{ ...verdict, spec }] : [];
-  });
+  return withSpecs(baseline, checks).filter(
+    ({ spec, status, durationMs }) =>
+      spec.kind === 'tests' && status === 'green' && durationMs > SLOW_CHECK_MS && runnerOf(spec) !== null,
+  );
 }
 
 export interface Tested {

@@ -25,8 +25,8 @@ const isLinted = ({ checks }: GoalScene): boolean =>
 /** Selected with `--goal lint`. */
 export const lint: Goal = {
   name: 'lint',
-  says: 'all lint findings with an automatic fix',
-  unasked: false,
+  description: 'all lint findings with an automatic fix',
+  runByDefault: false,
   plan: () => Promise.resolve(plan('lint', 'all lint findings with an automatic fix')),
 };
 
@@ -36,8 +36,8 @@ export const lint: Goal = {
  */
 export const fixable: Goal = {
   name: 'fixable',
-  says: 'lint findings with a safe automatic fix',
-  unasked: true,
+  description: 'lint findings with a safe automatic fix',
+  runByDefault: true,
   partOf: lint,
   plan: (scene) => Promise.resolve(isLinted(scene) ? plan('fixable', 'lint findings with a safe automatic fix') : EMPTY_PLAN),
 };

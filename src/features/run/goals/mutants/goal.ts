@@ -10,8 +10,8 @@ const PROBE_MS = 600_000;
 
 export const mutants: Goal = {
   name: 'mutants',
-  says: 'mutation score of the tests, and lines that they do not cover',
-  unasked: true,
+  description: 'mutation score of the tests, and lines that they do not cover',
+  runByDefault: true,
   plan: ({ checks, mutants: isRequested }) =>
     Promise.resolve(
       checks.some(({ kind }) => kind === 'tests')

@@ -57,8 +57,8 @@ function plan(scene: GoalScene, name: string, mode: 'strict' | 'own'): GoalPlan 
 
 export const typesGoal: Goal = {
   name: 'types',
-  says: 'add JSDoc types, checked against the values that the tests pass',
-  unasked: false,
+  description: 'add JSDoc types, checked against the values that the tests pass',
+  runByDefault: false,
   async plan(scene) {
     const hasJavaScript = scene.files.some((path) => /\.[cm]?jsx?$/.test(path));
     return hasJavaScript
@@ -69,8 +69,8 @@ export const typesGoal: Goal = {
 
 export const typeErrorsGoal: Goal = {
   name: 'type-errors',
-  says: "errors under the repository's own tsconfig.json",
-  unasked: true,
+  description: "errors under the repository's own tsconfig.json",
+  runByDefault: true,
   async plan(scene) {
     for (const path of scene.files.filter((file) => /(?:^|\/)[tj]sconfig\.json$/.test(file))) {
       const text = (await scene.read(path)) ?? '';

@@ -50,7 +50,7 @@ export interface Landing {
   readonly shares: readonly { readonly agent: string; readonly share: number }[];
   /** Ids of the landed attempts of the tasks that this task depends on. */
   readonly builtOn: readonly string[];
-  /** Ids of the landed attempts whose changes this attempt had to repair. Absent in histories from earlier releases. */
+  /** Ids of the landed attempts whose changes this attempt had to repair. Default: none. */
   readonly repaired?: readonly string[];
   /**
    * A possible repair that git must still confirm (repairs.ts). The attempt rewrote `paths`, which no earlier task of this run
@@ -137,7 +137,7 @@ export function attemptId(run: work.RunRecord, task: work.TaskRecord, attempt: w
 }
 
 function recordedAgent({ name, kind, argv, card, attemptPrice, ...recorded }: work.AgentSpec): RecordedAgent {
-  // `definition` is a hash of the agent's command or model. Earlier versions did not record it. For a shell agent it is derived
+  // `definition` is a hash of the agent's command or model. A shell agent without one gets it
   // here, because unrelated commands can share a default name.
   const definition = recorded.definition ?? (kind === 'shell' ? definitionHash({ spec: argv.at(-1)!, args: [] }) : undefined);
   return { name, attemptPrice, ...(definition === undefined ? {} : { definition }), ...(card === undefined ? {} : { card }) };

@@ -32,8 +32,8 @@ export function mergeHistories(
   runs: readonly RunHistory[],
   { present, resets, now }: MergeOptions,
 ): { readonly attempts: readonly MergedAttempt[]; readonly changes: readonly LandedChange[] } {
-  // An agent's `definition` is a hash of its command or model. Earlier versions recorded none, so their attempts are assigned to
-  // the first definition known for the name.
+  // An agent's `definition` is a hash of its command or model. The attempts of an agent without one are assigned to the
+  // first definition known for the name.
   const firstDefined = new Map<string, RecordedAgent>();
   for (const agent of [...runs.flatMap(({ agents }) => agents), ...present]) {
     if (agent.definition !== undefined && !firstDefined.has(agent.name)) firstDefined.set(agent.name, agent);

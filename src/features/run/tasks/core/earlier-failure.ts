@@ -2,7 +2,7 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import { TEXT_MAX } from './draft.ts';
 
-/** Starts the paragraph. Commits of 0.6.0 and earlier have it in their messages too. */
+/** Starts the paragraph.  */
 export const EARLIER_FAILURE = 'An earlier attempt was rejected:';
 
 /** Returns the task as its agent reads it. The paragraph is left out if the text has no room for it. */

@@ -5,6 +5,7 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import { evidenceLabel } from './evidence-label.ts';
 import { untestedRequirements } from './requirements.ts';
+import { unstoredLabel } from '../../../../migrations/features/run/verdict/core/stored-evidence.ts';
 
 export interface Completion {
   /** Tests or checks that failed before the change and pass with it. */
@@ -77,18 +78,6 @@ export function assessedLabel(
 export function assessedEvidence(attempt: work.AttemptRecord): work.Evidence | undefined {
   const { verifiedBy, evidence } = completionEvidence(attempt, attempt.assessment);
   return evidence && { ...evidence, label: attempt.assessment!.label ?? unstoredLabel(verifiedBy, evidence) };
-}
-
-/** 0.4.0 stored no label with an assessment. It derived one when reading, and then also demanded that the tests catch faults. */
-function unstoredLabel(verifiedBy: readonly string[], measured: work.Measurements): work.EvidenceLabel {
-  const { hunks, mutants, notMeasured } = measured;
-  const isStrong =
-    hunks?.survived === 0 &&
-    mutants !== undefined &&
-    mutants.survived <= mutants.caught &&
-    hunks.caught + mutants.caught > 0 &&
-    notMeasured.every(({ what }) => what === 'lines');
-  return evidenceLabel(verifiedBy, measured, !isStrong);
 }
 
 /** Whether screening or the checks suggest that the attempt's tests pass although the work is not done. */

@@ -4,6 +4,7 @@ import { truncate } from '../../../../core/kernel/truncate.ts';
 import { formatLineRange } from './evidence-label.ts';
 import { escapeMarkdown, fenced, oneLine } from './markdown-text.ts';
 import { WHOLE_TASK } from './requirements.ts';
+import { unobservedMigrationLines } from '../../../../migrations/features/run/verdict/core/stored-evidence.ts';
 
 const NAME_CHARS_MAX = 160;
 const REASON_CHARS_MAX = 300;
@@ -123,12 +124,8 @@ function serviceLines({ migrations, jobsNotRun = [] }: work.Measurements, named:
 }
 
 function migrationLines(migrations: NonNullable<work.Measurements['migrations']>, named: number, withApplied: boolean): string[] {
-  const { paths, total, check, database, applied, unobserved } = migrations;
-  if (applied === undefined) {
-    const names = listed(paths, total, named);
-    if (check === undefined) return [`no check is known to apply ${names}`];
-    return withApplied ? [`${names}: \`${check}\` passed${database === undefined ? '' : ` on an empty ${database}`}`] : [];
-  }
+  const { paths, total, applied, unobserved } = migrations;
+  if (applied === undefined) return unobservedMigrationLines(migrations, listed(paths, total, named), withApplied);
 
   const lines = applied.flatMap((step) => {
     const files = listed(step.paths, step.paths.length, named);

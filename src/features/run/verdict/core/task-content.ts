@@ -57,7 +57,7 @@ export function fileListText({ files, filesTotal }: FileList, max: number = Infi
   return names.join(', ') + (filesTotal > shown.length ? ` and ${filesTotal - shown.length} more` : '');
 }
 
-/** Only a finished or held task has a label. Without an evidence record, as in a run of 0.3.0, it is at most `verified`. */
+/** Only a finished or held task has a label. Without an evidence record, it is at most `verified`. */
 export function taskLabel({ state, evidence, verifiedBy = [], merge, verdicts }: work.TaskRecord): Labelled {
   if (state !== 'landed' && state !== 'held') return { label: null, unchecked: [] };
   const notRun = verdicts.filter(({ status }) => status === 'unavailable').map(({ check }) => `the check ${check} could not run`);
@@ -71,7 +71,7 @@ function chosenAttempt({ state, attempts }: work.TaskRecord): work.AttemptRecord
   return state === 'landed' || state === 'held' ? attempts.findLast(({ outcome }) => outcome === state) : undefined;
 }
 
-/** For a merge, and for a task of 0.4.0, whose record does not describe its commit. */
+/** For a task whose record does not describe its commit, such as a merge. */
 function contentOfAttempts(attempt: work.AttemptRecord, tests: readonly work.FileChange[]): work.CommitContent {
   const further = tests.filter(({ path }) => !attempt.files.some((file) => file.path === path));
   const all = [...attempt.files, ...tests];

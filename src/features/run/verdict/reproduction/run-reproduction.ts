@@ -27,6 +27,7 @@ import {
 } from '../core/reproduction-rules.ts';
 import { requirementResults, type TestOutcomes } from '../core/requirements.ts';
 import { type ReproductionFile, readReproductionFiles, writeReproductionFiles } from './reproduction-files.ts';
+import { withSpecs } from '../../../../migrations/features/run/checks/io/stored-checks.ts';
 
 const COMMAND_TIMEOUT_MS = 600_000;
 const OWN_CHECK = 'reproduction';
@@ -47,16 +48,13 @@ export interface ReproductionSite {
   readonly probe?: CoverageProbe | undefined;
 }
 
-/** Reads the verdicts for a site's `baseline`. Those of an earlier release get their commands from `checks`. */
+/** Reads the verdicts for a site's `baseline`.  */
 export async function readBaseline(
   io: ActivityIo,
   blob: work.CheckResult['blob'],
   checks: readonly work.CheckSpec[],
 ): Promise<VerdictWithSpec[]> {
-  return (await readVerdicts(io.blobs, blob)).flatMap((verdict) => {
-    const spec = verdict.spec ?? checks.find(({ name }) => name === verdict.check);
-    return spec === undefined ? [] : [{ ...verdict, spec }];
-  });
+  return withSpecs(await readVerdicts(io.blobs, blob), checks);
 }
 
 export type Validated =

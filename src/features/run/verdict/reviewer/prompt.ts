@@ -42,17 +42,7 @@ export function reviewPrompt({ task, requirements = [], draft, ...checks }: Prom
   return [...parts, INSTRUCTIONS].join('\n\n');
 }
 
-/** The prompt of a reviewer that may write no tests. */
-export function readingPrompt({ task }: PromptInput, patch: Buffer): string {
-  return [
-    'Review a change that another agent made. It is applied, uncommitted, in the current directory. Do not edit any file.',
-    ...describeChange(task, patch),
-    'Does the change do what the task asks, completely, and nothing harmful besides? End your answer with one line: ' +
-      '"VERDICT: PASS" if it does, or "VERDICT: HOLD" followed by the reason if a person should look at it.',
-  ].join('\n\n');
-}
-
-function describeChange({ title, text }: PromptInput['task'], patch: Buffer): string[] {
+export function describeChange({ title, text }: PromptInput['task'], patch: Buffer): string[] {
   const task = text.includes(title) ? text : `${title}\n${text}`.trim();
   return [
     task === '' ? 'No task was given, so take the purpose of the change from its diff.' : `The task:\n\n${task}`,

@@ -7,7 +7,7 @@ import { truncate } from '../../../../core/kernel/truncate.ts';
 import type { ActivityFunction } from '../../../../runtime/embedded/index.ts';
 import { withRunnableChecks } from '../../../../shared/agents/runnable-checks.ts';
 import type { WorkTable } from '../../activities.ts';
-import { readingPrompt, reviewPrompt } from './prompt.ts';
+import { reviewPrompt } from './prompt.ts';
 
 type ReviewerEnd = Pick<work.AgentResult, 'ended' | 'exitCode' | 'said' | 'tail' | 'touched'>;
 
@@ -26,14 +26,11 @@ export function reviewerActivity(table: WorkTable): ActivityFunction<work.Review
       const request = { ...payload, workspace, failures: [], session: null, role: 'reviewer' as const };
       const { checks = [], task: runnable } = withRunnableChecks(request);
       const allChecks = [...checks, ...runnable.checks.map((command) => ({ command, directory: '' }))];
-      const takesTests = process.env['SKEIN_REVIEWER_TESTS'] !== 'false';
-      const buildPrompt = takesTests ? reviewPrompt : readingPrompt;
-      const text = buildPrompt({ ...clone, ...payload, checks: allChecks, requirements }, await io.blobs.get(patch));
+      const text = reviewPrompt({ ...clone, ...payload, checks: allChecks, requirements }, await io.blobs.get(patch));
       const result = await table['work.agent']({ ...request, task: { ...task, text } }, io);
       const reason = holdReason(result);
       const hold = reason === null ? null : truncate(reason, REASON_CHARS_MAX, '...');
       if (!hasVerdict(result)) return { ...result, hold };
-      if (!takesTests) return { ...result, hold, hasVerdict: true };
 
       const take = { ...attempt, repository, base, workspace, spec: task, reproductionBy: agent.name, reviewed: change };
       // The review is paid for, so its cost and verdict must be returned even if its tests are lost.

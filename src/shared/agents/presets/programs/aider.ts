@@ -27,7 +27,6 @@ export const aider: PresetTraits = {
   localSettings: ['.aider.conf.yml', '.aider.model.settings.yml', '.aiderignore'],
   message: ['--message={prompt}'],
   longMessage: ['--message-file={scratch}/prompt.md'],
-  released: { command: ['aider', '--yes-always', '--no-git'], lacks: '--no-detect-urls' },
   resume: [],
   newSession: undefined,
   resumeLost: '',

@@ -33,7 +33,6 @@ export const claude: PresetTraits = {
   ],
   message: ['--', '{prompt}'],
   longMessage: undefined,
-  released: undefined,
   resume: ['--resume', '{session}'],
   newSession: undefined,
   resumeLost: 'No conversation found',

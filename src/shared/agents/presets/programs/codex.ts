@@ -35,7 +35,6 @@ export const codex: PresetTraits = {
   localSettings: ['AGENTS.md', 'AGENTS.override.md', '.codex/config.toml', '.codex/skills', '.agents/skills'],
   message: ['--', '{prompt}'],
   longMessage: ['--', '-'],
-  released: { command: ['codex', 'exec', '--json', '--sandbox', 'workspace-write', '--skip-git-repo-check'], lacks: '--' },
   resume: ['resume', '{session}'],
   newSession: undefined,
   resumeLost: 'no rollout found',

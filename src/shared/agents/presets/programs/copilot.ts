@@ -24,7 +24,6 @@ export const copilot: PresetTraits = {
   localSettings: ['AGENTS.md', '.github/copilot-instructions.md', '.github/instructions', '.github/agents', '.github/skills'],
   message: [],
   longMessage: undefined,
-  released: undefined,
   resume: ['--session-id={session}'],
   newSession: ['--session-id={session}'],
   resumeLost: '',

@@ -21,7 +21,6 @@ export const gemini: PresetTraits = {
   localSettings: ['GEMINI.md', '.gemini/settings.json', '.gemini/commands', '.gemini/skills', '.geminiignore'],
   message: ['--prompt={prompt}'],
   longMessage: undefined,
-  released: { command: ['gemini', '--output-format', 'stream-json', '--approval-mode', 'auto_edit'], lacks: '--skip-trust' },
   resume: ['--resume', '{session}'],
   newSession: undefined,
   resumeLost: 'Error resuming session',

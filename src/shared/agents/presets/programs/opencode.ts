@@ -23,7 +23,6 @@ export const opencode: PresetTraits = {
   localSettings: ['AGENTS.md', 'opencode.json', 'opencode.jsonc', '.opencode/agents', '.opencode/commands', '.opencode/skills'],
   message: [],
   longMessage: undefined,
-  released: undefined,
   resume: ['--session', '{session}'],
   newSession: undefined,
   resumeLost: 'Session not found',

@@ -19,7 +19,6 @@ export const pi: PresetTraits = {
   localSettings: ['AGENTS.md', '.pi/settings.json', '.pi/skills', '.pi/prompts'],
   message: [],
   longMessage: undefined,
-  released: undefined,
   resume: ['--session-id', '{session}'],
   newSession: undefined,
   resumeLost: '',

@@ -29,7 +29,6 @@ export const qwen: PresetTraits = {
   localSettings: ['QWEN.md', '.qwen/settings.json', '.qwen/commands', '.qwen/skills'],
   message: [],
   longMessage: undefined,
-  released: undefined,
   resume: ['--resume', '{session}'],
   newSession: undefined,
   resumeLost: 'No saved session found',

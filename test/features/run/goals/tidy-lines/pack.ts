@@ -19,8 +19,8 @@ export const pack: GoalPack = {
   goals: [
     {
       name: 'tidy-lines',
-      says: 'lines that end in blanks',
-      unasked: false,
+      description: 'lines that end in blanks',
+      runByDefault: false,
       plan: async ({ argument }) => ({
         probes: [
           {

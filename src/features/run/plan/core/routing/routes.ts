@@ -26,7 +26,7 @@ import {
 } from './ranking.ts';
 
 export interface Route extends AttemptChoice {
-  /** Why this agent was chosen. Missing if there was no choice to make, or an earlier release started the run. */
+  /** Why this agent was chosen. Missing if there was no choice to make, or the run has no `routing`. */
   readonly why?: work.RouteReason;
 }
 

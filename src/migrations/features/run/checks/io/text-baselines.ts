@@ -2,12 +2,12 @@
  * Renews the baseline of a run that 0.5.0 began, which was read from console text. Compared with a runner's events, an error that
  * the text missed would look new, and a printed line that it took for a test would look removed.
  */
-import type { work } from '../../../../core/contracts/index.ts';
-import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
-import { readCommit } from '../../../../shared/workspace/repository/commits.ts';
-import type { Checks, Measured } from './checker.ts';
-import { runChecks } from './retry.ts';
-import type { VerdictWithSpec } from './verdicts.ts';
+import type { work } from '../../../../../core/contracts/index.ts';
+import type { ActivityIo } from '../../../../../runtime/embedded/activity.ts';
+import { readCommit } from '../../../../../shared/workspace/repository/commits.ts';
+import type { Checks, Measured } from '../../../../../features/run/checks/io/checker.ts';
+import { runChecks } from '../../../../../features/run/checks/io/retry.ts';
+import type { VerdictWithSpec } from '../../../../../features/run/checks/io/verdicts.ts';
 
 export async function renewTextBaseline(
   checks: Checks,

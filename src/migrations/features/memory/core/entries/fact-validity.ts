@@ -1,11 +1,13 @@
 /**
- * The rule by which the facts of earlier releases end each other: for a functional relation, a different value (`object`) with a
- * later `validFrom` ends the earlier values. It stays as it was, so that those facts keep their status. `fact-periods.ts` has the
- * rules for all other facts.
+ * Reads facts without a `succession`, as releases up to 0.3.0 signed them. For a functional relation, a different value (`object`)
+ * with a later `validFrom` ends the earlier values. Copies and imports store facts in the same form, so that they keep their
+ * status. `fact-periods.ts` has the rules for all other facts.
  */
-import type { memory } from '../../../../core/contracts/index.ts';
-import { isInstanceScope } from '../sharing/access.ts';
-import { tagsKey } from './entry-derivation.ts';
+import type { memory } from '../../../../../core/contracts/index.ts';
+import { isInstanceScope } from '../../../../../features/memory/core/sharing/access.ts';
+import { tagsKey } from '../../../../../features/memory/core/entries/entry-derivation.ts';
+
+const DAY_MS = 86_400_000;
 
 /** A value of a fact that is valid from a given time. It can end only values of the same `series`. */
 export interface DatedValue {
@@ -39,4 +41,13 @@ export function withDerivedEnd(starts: readonly DatedValue[], fact: memory.Engra
  */
 function seriesKey(fact: memory.EngramRecord): string {
   return (isInstanceScope(fact.scope) ? '' : fact.author) + tagsKey(fact);
+}
+
+/**
+ * Whether `validFrom` is only the time at which the fact was stated. An export writes the derived start of an undated value
+ * there. `learnFacts` of earlier releases wrote the time of the message, and a date from the model as midnight.
+ */
+export function isTimeOfStatement({ validFrom, at, status, relation }: memory.EngramRecord): boolean {
+  if (validFrom === null || validFrom % DAY_MS === 0) return false;
+  return validFrom === at || (status === 'inferred' && relation === 'is' && Math.abs(at - validFrom) < DAY_MS);
 }

@@ -2,13 +2,13 @@
  * Rebuilds a transcript for an attempt that has no transcript file, such as one from Skein 0.1.0. It uses the agent's stored
  * output, which the run's journal refers to.
  */
-import type { work } from '../../../core/contracts/index.ts';
-import { rebuildTranscript } from '../../../shared/agents/transcript/rebuild.ts';
-import { fileBlobs } from '../../../runtime/embedded/blobs.ts';
-import { repositoryPlaces } from '../../../runtime/embedded/places.ts';
-import { readJournal } from '../../../runtime/embedded/store/history/journal.ts';
-import type { RunView } from '../types.ts';
-import type { TranscriptEvent } from './transcripts.ts';
+import type { work } from '../../../../core/contracts/index.ts';
+import { rebuildTranscript } from '../../../../shared/agents/transcript/rebuild.ts';
+import { fileBlobs } from '../../../../runtime/embedded/blobs.ts';
+import { repositoryPlaces } from '../../../../runtime/embedded/places.ts';
+import { readJournal } from '../../../../runtime/embedded/store/history/journal.ts';
+import type { RunView } from '../../../../features/run/types.ts';
+import type { TranscriptEvent } from '../../../../features/run/history/transcripts.ts';
 
 export interface RebuiltTranscript {
   readonly events: readonly TranscriptEvent[];

@@ -6,23 +6,38 @@
  * A change that had not landed becomes an interrupted attempt: the next attempt starts from its diff, and is screened and checked
  * as usual.
  */
-import { canonicalJson } from '../../../core/kernel/index.ts';
-import { work } from '../../../core/contracts/index.ts';
-import type { StoredWrite } from '../../../core/ports/index.ts';
-import { decodeLedgerHeader } from '../../../core/protocol/index.ts';
-import { hasSecret, newAttempt, newProbe, newRun, newTask, trimProbeResult, withAttempt } from '../core/index.ts';
-import { parseEntryBody, hashOfOutcome, type Logs } from './run-logs.ts';
-import type { RunView } from '../types.ts';
+import { canonicalJson } from '../../../../core/kernel/index.ts';
+import { work } from '../../../../core/contracts/index.ts';
+import type { StoredWrite } from '../../../../core/ports/index.ts';
+import { decodeLedgerHeader } from '../../../../core/protocol/index.ts';
+import {
+  hasSecret,
+  newAttempt,
+  newProbe,
+  newRun,
+  newTask,
+  trimProbeResult,
+  withAttempt,
+} from '../../../../features/run/core/index.ts';
+import { parseEntryBody, hashOfOutcome, type Logs } from '../../../../features/run/history/run-logs.ts';
+import type { RunView } from '../../../../features/run/types.ts';
+import { viewFromRecords } from '../../../../features/run/projection.ts';
+import { refuse } from '../../../../platform/problem.ts';
+import type { Outcome } from '../../../../platform/types.ts';
 
 const FILES_IN_RECORD = 50;
 
-/**
- * Returns the rebuilt records. Returns null if the run is itself a fork, because its ledger lacks the earlier history.
- *
- * `view` holds the run's stored records. Only the parts that `ledgerDiscrepancies` (verify-records.ts) verifies against the
- * ledger are taken from it.
- */
-export function rebuildRunRecords(view: RunView, { entries, lives: sessions }: Logs): readonly StoredWrite[] | null {
+/** `stored` has the run's records. Only the parts that `ledgerDiscrepancies` verifies against the ledger are taken from them. */
+export function rebuildFromLedger(run: string, stored: readonly StoredWrite[], logs: Logs): Outcome<readonly StoredWrite[]> {
+  const view = viewFromRecords(stored);
+  const rebuilt = view === null ? [] : rebuildRunRecords(view, logs);
+  if (rebuilt !== null) return { ok: true, value: rebuilt };
+  const what = `run ${run} is a fork that an earlier version of Skein recorded: it can be forked only where it had stopped or finished`;
+  return refuse({ kind: 'refused', what, next: `skein explain TASK --run ${run} --trace` });
+}
+
+/** Returns null if the run is itself a fork, because its ledger lacks the earlier history. */
+function rebuildRunRecords(view: RunView, { entries, lives: sessions }: Logs): readonly StoredWrite[] | null {
   const outcomes = new Map<string, unknown>();
   for (const { input } of sessions.flatMap(({ commits }) => commits.flatMap(({ inputs }) => inputs))) {
     if (input.kind === 'activity' && input.outcome.status === 'done') {

@@ -1,12 +1,11 @@
 /**
  * Chooses the idempotency key of a `learn` for an end user. Skein 0.3.0 used the key as given, so all users shared it. A repeat of
- * such a `learn` keeps that key. During a rolling upgrade a new `learn` takes it too if it is free, because its repeat may reach a
- * node of 0.3.0.
+ * such a `learn` keeps that key. That release also did not link common memories to their user.
  */
-import { memory } from '../../../core/contracts/index.ts';
-import { getField } from '../../../core/kernel/index.ts';
-import { type Envelope, messageIdentityKey } from '../../../core/protocol/index.ts';
-import { askHostActor } from '../../../platform/ask.ts';
+import { memory } from '../../../../core/contracts/index.ts';
+import { getField } from '../../../../core/kernel/index.ts';
+import { type Envelope, messageIdentityKey } from '../../../../core/protocol/index.ts';
+import { askHostActor } from '../../../../platform/ask.ts';
 import {
   baseScopeName,
   isInstanceScope,
@@ -14,9 +13,9 @@ import {
   linkScope,
   parseRequester,
   resolveScopeName,
-} from '../core/sharing/access.ts';
-import type { MemoryHost } from '../shared/link.ts';
-import { askMemory } from '../ask.ts';
+} from '../../../../features/memory/core/sharing/access.ts';
+import type { MemoryHost } from '../../../../features/memory/shared/link.ts';
+import { askMemory } from '../../../../features/memory/ask.ts';
 
 interface Sender {
   readonly agent: string;
@@ -35,19 +34,10 @@ export async function learnForUser(
   send: (key: string) => Promise<memory.MemoryAnswer>,
 ): Promise<memory.MemoryAnswer> {
   const { agent, idempotencyKey, scopedKey } = sender;
-  const find = async (key: string): Promise<string | null> =>
-    (await host.findClaimed?.(agent, key)) ?? findHandled(host, agent, key);
-  const earlier = await find(idempotencyKey);
-  const usesGivenKey =
-    earlier === null
-      ? host.hasUserKeys?.() === false && (await find(scopedKey)) === null
-      : await isOwn(host, earlier, request, sender);
-  if (!usesGivenKey) return send(scopedKey);
+  const earlier = (await host.findClaimed?.(agent, idempotencyKey)) ?? (await findHandled(host, agent, idempotencyKey));
+  if (earlier === null || !(await isOwn(host, earlier, request, sender))) return send(scopedKey);
+
   const answer = await send(idempotencyKey);
-  // Another user may have taken the free key first. Their memory is then fetched, to tell whose it is.
-  if (earlier === null && !(answer.ok && (await isOwn(host, (await find(idempotencyKey)) ?? answer.id!, request, sender)))) {
-    return send(scopedKey);
-  }
   return answer.ok ? ((await linkIfShared(host, answer.id!, sender.user)) ?? answer) : answer;
 }
 

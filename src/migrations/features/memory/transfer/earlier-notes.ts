@@ -1,12 +1,12 @@
 /**
  * When a Markdown file is imported again, the memories made from paragraphs that it no longer has are outdated. This file finds
- * them among the paragraphs that earlier releases of Skein imported.
+ * them among the paragraphs that releases up to 0.3.0 imported.
  *
  * Those releases recorded only the file's name and not its path, so two files with the same name can be confused. Paragraphs that
  * were imported together therefore count as an earlier version of the current file only if that file still has at least half of
  * them.
  */
-import type { ImportedNote } from './store.ts';
+import type { ImportedNote } from '../../../../features/memory/transfer/store.ts';
 
 const PAUSE_MS_MAX = 10_000; // the longest gap between two paragraphs of one import
 
