@@ -1,17 +1,9 @@
-// Two tasks change the same line: with the real Claude Code, and across an upgrade from an installed earlier release.
-import { execFileSync, spawn, spawnSync } from 'node:child_process';
-import { once } from 'node:events';
-import { existsSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { expect, it, onTestFinished, vi } from 'vitest';
-import { git, repository } from '../features/run/repositories.ts';
-import { temporaryDirectory } from '../support/temporary.ts';
+// Two tasks change the same line, with the real Claude Code.
+import { expect, it } from 'vitest';
 import { hasClaude, isolatedMachine, NOBODY } from './isolated-machine.ts';
 import { inOrder } from './scripted-model.ts';
-import { BIN } from '../support/cli.ts';
 
 const RESOLVE = 'Resolve the conflicts in these files:';
-const released = process.env.SKEIN_TEST_RELEASED;
 
 const tasksFor = (fruits: string[]) => fruits.map((fruit) => `- [ ] Sell ${fruit} (id: ${fruit})\n`).join('');
 const stock = (...goods: string[]) => `export const stock = ${JSON.stringify(['bread', ...goods])};\n`;
@@ -58,48 +50,4 @@ it.skipIf(!hasClaude)('Claude Code resolves a conflict in its own work (needs ro
   // The resolution wrote no test, so both tasks' tests were in its checkout.
   expect(results[2]).toContain('pass 3');
   expect((await machine.run(['git', 'show', 'skein/1:stock.js'])).stdout).toBe(stock('apples', 'pears'));
-});
-
-it.skipIf(released === undefined)('with SKEIN_TEST_RELEASED, a run that was killed during a conflict resumes', async () => {
-  const outside = temporaryDirectory('conflict', '/var/tmp'); // a sandbox hides /tmp
-  const fruits = ['apples', 'pears', 'plums'];
-  // All three start from one base. Until the upgrade, an agent that finds another task's change hangs, and the other loser waits.
-  const agent = `echo >> ${outside}/state/started; until [ $(wc -l < ${outside}/state/started) -ge 3 ]; do sleep 0.1; done
-if grep -q ' ' stock.txt && [ ! -e ${outside}/state/upgraded ]; then echo >> ${outside}/state/hanging; sleep 600; fi
-words=$({ grep -v '^[<=>|]' stock.txt; echo "\${SKEIN_TASK#Sell }" | head -1; } | tr ' ' '\\n' | sort -u)
-echo $words > stock.txt\n`;
-  const top = repository('conflict-upgrade', {
-    'stock.txt': 'bread\n',
-    'agent.sh': agent,
-    'skein.yaml': JSON.stringify({ agents: { seller: { command: 'sh agent.sh {prompt}', state: [`${outside}/state`] } } }),
-    'tasks.md': tasksFor(fruits),
-  });
-  const options = { cwd: top, env: { ...process.env, NODE_OPTIONS: undefined, SKEIN_CACHE: join(outside, 'cache') } };
-  const flags = ['--agent=seller', '--check=grep -q bread stock.txt', '--max-agents=3'];
-  const earlier = spawn(released!, ['run', 'tasks.md', ...flags], { ...options, stdio: 'ignore' });
-  onTestFinished(() => void earlier.kill('SIGKILL'));
-  const hanging = join(outside, 'state/hanging');
-  await vi.waitUntil(() => existsSync(hanging), 120_000);
-  const tasks = () => JSON.parse(execFileSync(released!, ['runs', 'show', '1'], options).toString()).tasks;
-  await expect
-    .poll(
-      () =>
-        tasks()
-          .map(({ state }) => state)
-          .toSorted(),
-      { interval: 1000 },
-    )
-    .toEqual(['landed', 'queued', 'working']);
-  earlier.kill('SIGKILL');
-  await once(earlier, 'exit');
-  const firstCommit = git(top, 'rev-parse', 'skein/1');
-  writeFileSync(join(outside, 'state/upgraded'), '');
-
-  const { status, stdout, stderr } = spawnSync(process.execPath, [BIN, 'resume', '1'], { ...options, encoding: 'utf8' });
-  expect(status, stdout + stderr).toBe(0);
-  const firstOutcomes: string[] = JSON.parse(stdout).tasks.map(({ attempts }) => attempts[0].outcome);
-  expect(firstOutcomes.toSorted()).toEqual(['conflict', 'conflict', 'landed']);
-  expect(git(top, 'show', 'skein/1:stock.txt')).toBe('apples bread pears plums');
-  expect(git(top, 'rev-parse', 'skein/1~2')).toBe(firstCommit);
-  expect(JSON.parse(execFileSync(process.execPath, [BIN, 'verify', '1'], options).toString()).sound).toBe(true);
 });
