@@ -151,7 +151,6 @@ export async function sync(
         0,
       ),
       style.paint('dim', `${bytes(sentBytes)} sent, ${bytes(receivedBytes)} received`),
-      ...(authenticated ? [] : ['the peer did not prove its key: upgrade Skein there']),
       ...(results.length > 0
         ? []
         : [`the replicas have no scope in common; to send a copy: skein memory share ID --with ${clean(agent)}`]),

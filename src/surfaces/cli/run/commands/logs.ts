@@ -8,7 +8,7 @@ import { hostTarget } from '../../../../operations/targets.ts';
 import type { Outcome } from '../../../../platform/index.ts';
 import { operate } from '../../deployment.ts';
 import type { RunReading } from '../../../../features/run/index.ts';
-import { storedOutput } from '../../../../features/run/history/stored-output.ts';
+import { storedOutput } from '../../../../migrations/features/run/history/stored-output.ts';
 import { RunTranscripts, type Transcript, type TranscriptEvent } from '../../../../features/run/history/transcripts.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import { attemptRole, byNumber } from '../../../shared/attempt-text.ts';

@@ -8,7 +8,7 @@ import {
   filePatch,
 } from '../../../../features/run/history/changed-files.ts';
 import { requestLiveDiff } from '../../../../features/run/workspace/live-diff.ts';
-import { storedOutput } from '../../../../features/run/history/stored-output.ts';
+import { storedOutput } from '../../../../migrations/features/run/history/stored-output.ts';
 import { RunTranscripts, type TranscriptEvent } from '../../../../features/run/history/transcripts.ts';
 import { Type } from '../../../../core/protocol/index.ts';
 import { attemptMarks, shownCommit, withoutShifted } from '../../../shared/diff-marks.ts';
