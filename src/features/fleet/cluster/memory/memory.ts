@@ -138,8 +138,7 @@ async function startReplica(
   const { fleet, home } = node;
   const { database } = region ?? node;
   const cipher = await node.cipher();
-  const hasUserKeys = (): boolean => everyNodeSupports(node.view, 'user-addresses');
-  const parts = { database, fleet, home, cipher, given: memorySettings, stopping, onProblem, hasUserKeys, region: region?.name };
+  const parts = { database, fleet, home, cipher, given: memorySettings, stopping, onProblem, region: region?.name };
   const { replica, pending, rows, name } = await createReplica(parts);
   rows.onHead = await trackReplicaPosition(
     database,
@@ -227,21 +226,20 @@ async function createReplica(parts: {
   readonly given: Partial<MemoryOptions>;
   readonly stopping: AbortSignal;
   readonly onProblem: (problem: string | null) => void;
-  readonly hasUserKeys?: () => boolean;
 }): Promise<{
   readonly replica: FleetMemory;
   readonly pending: PendingRows;
   readonly rows: PostgresRows;
   readonly name: string;
 }> {
-  const { database, fleet, home, region, onProblem, hasUserKeys = () => true } = parts;
+  const { database, fleet, home, region, onProblem } = parts;
   const cipher = clusterMemoryCipher(fleet.id, parts.cipher);
   const rows = await PostgresRows.open(database, fleet.name);
   const pending = new PendingRows(database, fleet.name, cipher, parts.stopping);
   if (region === undefined) await pending.adopt(home);
   const stores = [{ rows, cipher, selects: (scope: string) => !/^(control|collective)\//.test(scope) }];
   // `isAuthoritative` makes every read and write wait for the database. `unlearned` lists the texts that are still pending.
-  const options = { shared: { stores, isAuthoritative: true, onProblem, hasUserKeys }, unlearned: () => pending.unlearned() };
+  const options = { shared: { stores, isAuthoritative: true, onProblem }, unlearned: () => pending.unlearned() };
   // A region's replica cannot get the name of another fleet, because fleet names have no underscore.
   const name = region === undefined ? fleet.name : `${fleet.name}_${region}`;
   return { replica: new FleetMemory(home, name, { ...parts.given, ...options }), pending, rows, name };
