@@ -25,7 +25,6 @@ interface FleetParts extends Omit<
   'compose' | 'open' | 'replay' | 'memoryOptions' | 'hasBudget' | 'hasDollarBudget' | 'expiresOutputs' | 'closeResources'
 > {
   readonly shared: SharedFlowOptions;
-  readonly weighsConfidence: boolean;
 }
 
 /**
@@ -131,7 +130,7 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
         if (probe !== undefined && !shardProbes.has(ctx.runtime)) shardProbes.set(ctx.runtime, probe);
         prepareApproval(ctx, services.approvalSeed);
         return {
-          ...memoryMethods(memory, ctx, address, beforeCommit, parts.weighsConfidence),
+          ...memoryMethods(memory, ctx, address, beforeCommit),
           ...callMethods(offered, ctx, address),
           ...meshMethods(ctx, agent.name),
           callback: callbackMethod(name, ctx),

@@ -137,7 +137,7 @@ export function fleet(options: FleetOptions): FleetDefinition {
     hasBudget: shared.budget !== undefined,
     hasDollarBudget: shared.budget?.usd !== undefined,
     closeResources: onClose && (() => closeResources(owner, onClose)),
-    compose: (services) => composeFleet({ ...parts, shared, weighsConfidence: memory?.weighConfidence !== false }, services),
+    compose: (services) => composeFleet({ ...parts, shared }, services),
     open: async (openOptions = {}) => (await import('./open.ts')).startFleet(definition, openOptions),
     replay: async (openOptions = {}) => (await import('./replay.ts')).replayFleet(definition, openOptions),
   };
@@ -177,7 +177,6 @@ const aFleetMemory = is.shape<FleetMemoryOptions>({
   nats: (value, name) => (typeof value === 'string' ? is.text : is.object)(value, name),
   functional: is.listOf(is.string),
   trust: aTrustModel,
-  weighConfidence: is.boolean,
   conflicts: (value, name) =>
     is.object(value, name) ?? rulesProblem(value as Record<string, unknown>)?.replace(/^/, `"${name}": `) ?? null,
 });
@@ -234,7 +233,7 @@ function copyTopic<T extends object>(topic: T): T {
 }
 
 function toMemoryOptions(given: FleetMemoryOptions | undefined, embeddings: Embeddings | undefined): Partial<MemoryOptions> {
-  const { conflicts, functional, trust, weighConfidence: _, ...options } = given ?? {};
+  const { conflicts, functional, trust, ...options } = given ?? {};
   const config = { ...(conflicts && { conflicts }), ...(functional && { functional }), ...(trust && { trust }) };
   return { ...options, config, ...(embeddings === undefined ? {} : { embeddings }) };
 }

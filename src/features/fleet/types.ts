@@ -97,8 +97,6 @@ export interface FleetMemoryOptions extends Pick<MemoryOptions, 'reranker' | 'on
   readonly functional?: readonly string[];
   /** How far agents believe each other's memories. Default: a reputation that starts at two thirds and follows `ctx.verify`. */
   readonly trust?: NonNullable<MemoryOptions['config']>['trust'];
-  /** With false, `ctx.recall` returns the confidence that the author stated, without applying trust. Default: true. */
-  readonly weighConfidence?: boolean;
 }
 
 /** The result of `fleet`, which accepts the contracts `C`. Export it as the default of a file for `skein up`, or call `open`. */

@@ -142,7 +142,7 @@ export function sharedStateTests(newPlace) {
 
   it.for([
     ['weighs a recall by trust, stable on replay', { trust: reputation }, [720, 360]],
-    ['returns the stated confidence with weighConfidence: false', { weighConfidence: false }, [900, 900]],
+    ['returns the stated confidence with uniform trust', { trust: { model: 'uniform', trust: 1000 } }, [900, 900]],
   ])('%s', async ([, memory, confidences]) => {
     const app = await open([scout, checker], { memory });
     await app.call(Scout, null);

@@ -49,7 +49,6 @@ export function memoryMethods(
   ctx: AgentContext,
   address: string,
   beforeCommit: (task: () => Promise<void>) => void,
-  weighsConfidence = true,
 ): Pick<AgentContext, 'recall' | 'learn' | 'revise' | 'forget' | 'verify'> {
   let learnCount = 0;
   const change = (name: string, id: string, revision: memory.Revision | null): Promise<boolean> =>
@@ -85,7 +84,7 @@ export function memoryMethods(
         if (ctx.message.user !== undefined) noteStepInput(() => request);
         const matches = await search(store, callerFromContext(ctx, address), request).catch(rethrowMarkingStorage);
         // Earlier releases store and read only ids.
-        return matches.map(({ id, confidence }) => (confidence === undefined || !weighsConfidence ? id : { id, confidence }));
+        return matches.map(({ id, confidence }) => (confidence === undefined ? id : { id, confidence }));
       },
       { ledger: true },
     );
