@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { readingPrompt } from '../../src/features/run/verdict/reviewer/prompt.ts';
+import { describeChange } from '../../src/features/run/verdict/reviewer/prompt.ts';
 import { holdReason } from '../../src/features/run/verdict/reviewer/review-change.ts';
 import { REPRODUCTION_MANIFEST } from '../../src/shared/agents/reproduction-prompt.ts';
 import { type Issue, type Patch, RECORDINGS } from './patch-set.ts';
@@ -33,7 +33,7 @@ export function readReviews(issues: readonly Issue[], unanswered: string): Revie
   for (const issue of issues) {
     const text = withRequirements(issue);
     for (const patch of issue.patches) {
-      const said = ask(issue, 'review', readingPrompt({ task: { title: '', text } }, readFileSync(patch.path)));
+      const said = ask(issue, 'review', readingPrompt(text, readFileSync(patch.path)));
       if (holdReason({ ended: 'exit', exitCode: 0, said, tail: '', touched: [] }) === null) passed.add(patch);
     }
 
@@ -71,4 +71,13 @@ function comparisonPrompt(task: string, a: Patch, b: Patch): string {
 
 function sha256(text: string): Buffer {
   return createHash('sha256').update(text).digest();
+}
+
+function readingPrompt(text: string, patch: Buffer): string {
+  return [
+    'Review a change that another agent made. It is applied, uncommitted, in the current directory. Do not edit any file.',
+    ...describeChange({ title: '', text }, patch),
+    'Does the change do what the task asks, completely, and nothing harmful besides? End your answer with one line: ' +
+      '"VERDICT: PASS" if it does, or "VERDICT: HOLD" followed by the reason if a person should look at it.',
+  ].join('\n\n');
 }
