@@ -87,7 +87,7 @@ describe('a relay between two replicas that never connect directly', () => {
     };
     const [reader, relay] = [await cardOf(desktop), await cardOf(server)];
     let opened = await openMemory(laptop);
-    const { id, scope } = await opened.seal('reef');
+    const { id, scope } = await opened.federateEncrypted('reef');
     await opened.admit(id, reader);
     await opened.admit(id, relay, 'relay');
     await opened.learn({ text: 'the anemone is at quay 4', scope });
