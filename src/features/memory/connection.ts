@@ -11,7 +11,6 @@ import { memory } from '../../core/contracts/index.ts';
 import { checkOptions, ClosedError, copyJson, is, errorMessage } from '../../core/kernel/index.ts';
 import { warn } from '../../platform/callbacks.ts';
 import { StoreError } from '../../core/ports/store.ts';
-import type { Contract } from '../../core/protocol/index.ts';
 import type { Memory } from './client/client.ts';
 import { MemoryRefused, refuseUndefinedUser } from './errors.ts';
 import { operatingAgent, personAgent } from './names.ts';
@@ -85,14 +84,14 @@ export async function connectMemory(given: MemoryConnectionOptions): Promise<Mem
   const { agent: _, ...location } = checked;
   const access = await reachMemory(location, IDLE_MS);
   // `facts.map(memory.learn)` passes an index in place of the caller.
-  const asAgent = (method: string, given: MemoryCaller | number = {}): MemoryCaller => {
-    const caller = typeof given === 'number' ? {} : given;
+  const asAgent = (method: string, passed: MemoryCaller | number = {}): MemoryCaller => {
+    const caller = typeof passed === 'number' ? {} : passed;
     checkCaller(method, caller);
     return { ...caller, agent: caller.agent ?? agent };
   };
   // The key makes a write that is repeated on a new holder take effect once.
-  const asWriter = (method: string, given?: MemoryCaller): MemoryCaller => {
-    const caller = asAgent(method, given);
+  const asWriter = (method: string, passed?: MemoryCaller): MemoryCaller => {
+    const caller = asAgent(method, passed);
     return { ...caller, idempotencyKey: caller.idempotencyKey ?? randomUUID() };
   };
   return {

@@ -2,13 +2,12 @@
  * Finds and erases what a memory holds about an end user: their own memories, and the common memories that were written for them
  * (see `core/entries/user-links.ts`). A user is identified by the hash of their id.
  */
-import { memory } from '../../../core/contracts/index.ts';
+import type { memory } from '../../../core/contracts/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { Asker } from '../../../platform/ask.ts';
-import { isUserScope, linkScope } from '../core/sharing/access.ts';
+import { isUserScope } from '../core/sharing/access.ts';
 import type { CommonLink } from '../core/entries/user-links.ts';
 import type { MemoryQueries } from '../core/index.ts';
-import { MemoryRefused } from '../errors.ts';
 import type { Erasure } from '../client/forget.ts';
 import { linkCommonMemories } from '../../../migrations/features/memory/users/unlinked-memories.ts';
 

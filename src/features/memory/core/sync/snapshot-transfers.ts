@@ -172,8 +172,9 @@ export class SnapshotTransfers {
 
   /** Called when the connection to the peer opens or closes. The next sync can then request a snapshot without delay. */
   reconnected(peer: string): void {
-    for (const download of this.#downloads.values())
+    for (const download of this.#downloads.values()) {
       if (download.peer === peer && download.merge === null) download.request = null;
+    }
     for (const [key, each] of this.#unusedSnapshots) if (key.startsWith(`${peer} `)) each.at = -Infinity;
   }
 
