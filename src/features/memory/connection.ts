@@ -11,7 +11,6 @@ import { memory } from '../../core/contracts/index.ts';
 import { checkOptions, ClosedError, copyJson, is, errorMessage } from '../../core/kernel/index.ts';
 import { warn } from '../../platform/callbacks.ts';
 import { StoreError } from '../../core/ports/store.ts';
-import type { Contract } from '../../core/protocol/index.ts';
 import type { Memory } from './client/client.ts';
 import { MemoryRefused, refuseUndefinedUser } from './errors.ts';
 import { operatingAgent, personAgent } from './names.ts';
@@ -84,41 +83,29 @@ export async function connectMemory(given: MemoryConnectionOptions): Promise<Mem
   const agent = operatingAgent(checked);
   const { agent: _, ...location } = checked;
   const access = await reachMemory(location, IDLE_MS);
-  const request = async <T>(contract: Contract<T>, data: T): Promise<string> => {
-    const answer = await access.say(contract, data, agent);
-    if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
-    return answer.id!;
-  };
-  const asAgent = (method: string, caller: MemoryCaller = {}): MemoryCaller => {
+  // `facts.map(memory.learn)` passes an index in place of the caller.
+  const asAgent = (method: string, passed: MemoryCaller | number = {}): MemoryCaller => {
+    const caller = typeof passed === 'number' ? {} : passed;
     checkCaller(method, caller);
     return { ...caller, agent: caller.agent ?? agent };
   };
   // The key makes a write that is repeated on a new holder take effect once.
-  const asWriter = (method: string, caller: MemoryCaller): MemoryCaller => ({
-    ...asAgent(method, caller),
-    idempotencyKey: caller.idempotencyKey ?? randomUUID(),
-  });
-  // A write without a caller uses `say`, which a holder of an earlier release supports too. Such a holder refuses the others.
+  const asWriter = (method: string, passed?: MemoryCaller): MemoryCaller => {
+    const caller = asAgent(method, passed);
+    return { ...caller, idempotencyKey: caller.idempotencyKey ?? randomUUID() };
+  };
   return {
     agent,
     forUser: (user) => createUserMemory(user, (method, args) => access.callForUser({ agent, user }, method, args)),
-    learn: async (content, caller) =>
-      isCaller(caller) ? access.learn(content, asWriter('learn', caller)) : request(memory.LearnIntent, content),
+    learn: async (content, caller) => access.learn(content, asWriter('learn', caller)),
     async revise(id, content, caller) {
-      if (isCaller(caller)) await access.revise(id, content, asWriter('revise', caller));
-      else await request(memory.ReviseIntent, { ...content, id });
+      await access.revise(id, content, asWriter('revise', caller));
     },
-    recall: async (query, caller) => access.recall(query, isCaller(caller) ? asAgent('recall', caller) : { agent }),
-    buildContext: async (query, caller) =>
-      access.buildContext(query, isCaller(caller) ? asAgent('buildContext', caller) : { agent }),
+    recall: async (query, caller) => access.recall(query, asAgent('recall', caller)),
+    buildContext: async (query, caller) => access.buildContext(query, asAgent('buildContext', caller)),
     erase: access.erase,
     close: access.close,
   };
-}
-
-/** `facts.map(memory.learn)` passes an index in place of the caller. */
-function isCaller(caller: MemoryCaller | undefined): caller is MemoryCaller {
-  return caller !== undefined && typeof caller !== 'number';
 }
 
 /**

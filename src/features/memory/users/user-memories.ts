@@ -2,14 +2,14 @@
  * Finds and erases what a memory holds about an end user: their own memories, and the common memories that were written for them
  * (see `core/entries/user-links.ts`). A user is identified by the hash of their id.
  */
-import { memory } from '../../../core/contracts/index.ts';
+import type { memory } from '../../../core/contracts/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { Asker } from '../../../platform/ask.ts';
-import { isUserScope, linkScope } from '../core/sharing/access.ts';
+import { isUserScope } from '../core/sharing/access.ts';
 import type { CommonLink } from '../core/entries/user-links.ts';
 import type { MemoryQueries } from '../core/index.ts';
-import { MemoryRefused } from '../errors.ts';
 import type { Erasure } from '../client/forget.ts';
+import { linkCommonMemories } from '../../../migrations/features/memory/users/unlinked-memories.ts';
 
 /** The options of `forgetUser`. */
 export interface ForgetUserOptions {
@@ -52,18 +52,10 @@ export class UserMemories {
     return [...records(await this.#own(user)), ...common];
   }
 
-  /**
-   * Links those of `ids` that are common memories to the user. Earlier releases wrote no links, and only a fleet's history shows
-   * which memories a user's messages stored.
-   */
+  /** See `linkCommonMemories`. */
   async link(user: string, ids: readonly string[]): Promise<void> {
     await this.#catchUp();
-    const linked = new Set((await this.#links(user)).map(({ id }) => id));
-    const unlinked = await this.#storedCommon(ids.filter((id) => !linked.has(id)));
-    for (const id of unlinked) {
-      const answer = await this.#client.govern(memory.LearnIntent, { scope: linkScope(user), text: id });
-      if (!answer.ok) throw new MemoryRefused(answer.reason, `cannot record that the memory ${id} is theirs: ${answer.message}`);
-    }
+    await linkCommonMemories(this.#client, this.#ask, user, ids);
   }
 
   async forget(user: string, reason: string | undefined, options: ForgetUserOptions): Promise<UserMemoryErasure> {

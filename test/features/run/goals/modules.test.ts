@@ -2,7 +2,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { withGoalModules } from '../../../../src/features/run/goals/engine/goal-modules.ts';
-import { relocated } from '../../../../src/features/run/goals/engine/goal-programs.ts';
+import { relocated } from '../../../../src/migrations/features/run/goals/engine/program-paths.ts';
 import { pack } from '../../../../src/features/run/goals/index.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 import { fleetOf, repository, request, shell } from '../repositories.ts';
@@ -50,6 +50,8 @@ describe('--goal with a module', () => {
     ['./g.mjs', 'export default 7', 'a goal must be an object with name, description and plan, not 7'],
     ['./g.mjs', 'export const pack = { goals: [] }', '"goals" must be a non-empty array'],
     ['./g.mjs', `export default ${goal('two words')}`, "a goal's name must be"],
+    ['./g.mjs', "export default { name: 'a', says: 's', plan() {} }", 'goal a: rename "says" to "description"'],
+    ['./g.mjs', `export default ${goal('a', undefined, 'unasked: true,')}`, 'goal a: rename "unasked" to "runByDefault"'],
     ['./g.mjs', "export default { name: 'a', plan() {} }", 'goal a: description must be a string'],
     ['./g.mjs', `export default ${goal('a', '[]')}`, 'goal a: plan must be a function, not []'],
     ['./g.mjs', `export default { goals: [${goal('a')}, ${goal('a')}] }`, 'two of its goals are named a'],
