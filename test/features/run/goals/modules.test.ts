@@ -50,8 +50,6 @@ describe('--goal with a module', () => {
     ['./g.mjs', 'export default 7', 'a goal must be an object with name, description and plan, not 7'],
     ['./g.mjs', 'export const pack = { goals: [] }', '"goals" must be a non-empty array'],
     ['./g.mjs', `export default ${goal('two words')}`, "a goal's name must be"],
-    ['./g.mjs', "export default { name: 'a', says: 's', plan() {} }", 'goal a: rename "says" to "description"'],
-    ['./g.mjs', `export default ${goal('a', undefined, 'unasked: true,')}`, 'goal a: rename "unasked" to "runByDefault"'],
     ['./g.mjs', "export default { name: 'a', plan() {} }", 'goal a: description must be a string'],
     ['./g.mjs', `export default ${goal('a', '[]')}`, 'goal a: plan must be a function, not []'],
     ['./g.mjs', `export default { goals: [${goal('a')}, ${goal('a')}] }`, 'two of its goals are named a'],
