@@ -22,7 +22,6 @@ import { afterAll, beforeAll, onTestFinished } from 'vitest';
 import { assignHosts } from '../../src/features/fleet/cluster/assignment.ts';
 import { connectCluster } from '../../src/features/fleet/cluster/client.ts';
 import { joinCluster } from '../../src/features/fleet/cluster/join.ts';
-import { adapters } from '../../src/features/fleet/engine/execution/run-log.ts';
 import { hasNats, NatsServer } from '../runtime/nats/server.ts';
 import { hasPostgres, PostgresServer } from '../runtime/postgres/server.ts';
 import { BIN } from '../support/cli.ts';
@@ -34,16 +33,6 @@ const CHECKOUT = fileURLToPath(new URL('../..', import.meta.url));
 export const SKEIN = [BIN];
 
 export const hasCluster = hasPostgres && hasNats;
-
-/**
- * Call it in a test that opens a fleet beside a node of 0.4.0 or earlier. An earlier test file of this worker may have loaded an LLM
- * adapter, and a node in such a process takes no partition until that node has left.
- */
-export function ignoreLoadedAdapters() {
-  const { isLoaded } = adapters;
-  adapters.isLoaded = false;
-  onTestFinished(() => void (adapters.isLoaded ||= isLoaded));
-}
 
 /** A file needs `ownServers` if it stops them, or uses what all databases share, such as roles, settings, sessions or streams. */
 export function useCluster({ ownServers = false } = {}) {

@@ -97,16 +97,6 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a coding agent', { timeo
     expect(await old.call(Count, { key: 'k' })).toBe(1);
     await expect(open('bare', at('absent'))).rejects.toThrow('first on a node with these labels');
     const link = await cluster.link();
-    const leaseReleasedNode = (interval) =>
-      link.database.query(
-        `INSERT INTO skein.cluster_node SELECT fleet, 'released', 's', started_at, now() + $1::interval,
-        info::jsonb - 'seesAddedPartitions' || '{"nats":"down","accepts":[]}' FROM skein.cluster_node WHERE name = 'old'
-        ON CONFLICT (fleet, name) DO UPDATE SET expires_at = excluded.expires_at`,
-        [interval],
-      );
-    await leaseReleasedNode('1 hour');
-    await expect(open('early', top)).rejects.toThrow('on the node released cannot reach: upgrade every node first');
-    await leaseReleasedNode('-1 hour');
 
     // The node with the old code holds the first partition, and takes the outputs and requests of the added one.
     const first = await open('a', top);

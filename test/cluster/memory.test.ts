@@ -26,16 +26,6 @@ const textsOf = (memory) =>
     .toSorted();
 const count = async (database, from) => Number((await database.query(`SELECT count(*) FROM skein.${from}`))[0].count);
 
-/** Puts the fleet back into a rolling upgrade, with a node `old` that announces no features. */
-const addEarlierNode = (database) =>
-  database.transaction(async (transaction) => {
-    await transaction.query(`UPDATE skein.cluster_fleet SET features = '{}'`);
-    await transaction.query(
-      `INSERT INTO skein.cluster_node SELECT fleet, 'old', session, started_at, now() + interval '1 hour', (info::jsonb - 'features')::json
-       FROM skein.cluster_node WHERE name = 'observer'`,
-    );
-  });
-
 describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a fleet's memory", { timeout: 120_000 }, () => {
   const servers = useCluster();
 
@@ -90,38 +80,21 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a fleet's memory", { tim
     expect(textsOf(b)).toEqual(['tea', 'tea']);
   });
 
-  it("stores a user's learn request once if a 0.3.0 node receives the retry", async () => {
-    const cluster = await servers.create({ partitions: 1 });
-    const [a, b] = [await replica(cluster, 'a'), await replica(cluster, 'observer')];
-    await addEarlierNode(a.node.database);
-    await Promise.all([a.node.renew(), b.node.renew()]);
-    const sender = { agent: 'agent:notes/writer', idempotencyKey: 'k' };
-    const users = ['ann', 'bob', 'cy'];
-    const learnAll = () => Promise.all(users.map((user, i) => [a, b][i % 2].memory.learn({ text: user }, { ...sender, user })));
-    const ids = await learnAll();
-    expect(new Set(ids).size).toBe(3);
-    // With `userKey`, the key is used as given, as in 0.3.0.
-    expect(ids).toContain(await b.memory.learn({ text: 'ann' }, { ...sender, userKey: 'ann' }));
-    await a.node.database.query(`DELETE FROM skein.cluster_node WHERE name = 'old'`);
-    await until(() => [a, b].every(({ node }) => node.view.nodes[0].features.length > 0));
-    expect(await learnAll()).toEqual(ids);
-    expect(textsOf(a.memory)).toEqual(users);
-  });
-
-  it("keeps a user's agent-scoped memory private on a 0.3.0 node, and links a repeated shared memory to its user", async () => {
+  it("reads the scope of a user's request as 0.7.0 stored it, and links a repeated shared memory to its user", async () => {
     const cluster = await servers.create({ partitions: 1 });
     const { node, store, memory } = await replica(cluster, 'a');
     const [key, user] = ['c'.repeat(64), userHash('ann')];
     const own = `instance/~user/${user}`;
-    for (const [i, [scope, stored, read]] of [
-      ['agent', own, 'agent'],
-      [own, 'instance', 'instance'],
-    ].entries()) {
-      await store.pending.put(key + i, { text: 'tea', scope, user });
-      const [{ request }] = await node.database.query('SELECT request FROM skein.memory_pending WHERE key = $1', [key + i]);
-      expect(String(request)).toContain(`"scope":"${stored}"`);
-      expect((await store.pending.get(key + i)).scope).toBe(read);
-    }
+    const scopeAfter = async (scope, change = (stored) => stored) => {
+      await store.pending.remove(key);
+      await store.pending.put(key, { text: 'tea', scope, user });
+      const [{ request }] = await node.database.query('SELECT request FROM skein.memory_pending');
+      await node.database.query('UPDATE skein.memory_pending SET request = $1', [Buffer.from(change(String(request)))]);
+      return (await store.pending.get(key)).scope;
+    };
+    expect(await scopeAfter('agent')).toBe('agent');
+    expect(await scopeAfter(own)).toBe('instance');
+    expect(await scopeAfter('instance', (stored) => stored.replace('"instance"', `"${own}"`))).toBe('agent');
     // Without a user, the memory is shared and the key is used as given, as in 0.3.0.
     const [request, sender] = [
       { text: 'coffee', scope: 'agent' },
@@ -130,36 +103,6 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a fleet's memory", { tim
     const id = await memory.learn(request, sender);
     expect(await memory.learn(request, { ...sender, user: 'ann' })).toBe(id);
     expect((await memory.forgetUser('ann')).common).toEqual([id]);
-  });
-
-  it('delays a learn request with metadata until the last 0.3.0 node has left the cluster', async () => {
-    const cluster = await servers.create({ partitions: 1 });
-    let started = 0;
-    const tagger = agent('tagger', { offers: [Note], concurrency: 2 }, (note, ctx) => {
-      ctx.learn({ text: note.text, ...(note.text === 'new' && { metadata: { stars: 4 } }) });
-      started += 1;
-    });
-    const app = await cluster.open(fleet({ name: 'notes', agents: [tagger] }));
-    const { database } = await cluster.join('notes', { node: 'observer' });
-    await addEarlierNode(database);
-    await until(() =>
-      app
-        .forUser('ann')
-        .describe('none')
-        .then(
-          () => false,
-          ({ code }) => code === 'unavailable',
-        ),
-    );
-    const memory = await app.memory();
-    const waiting = app.call(Note, { text: 'new' });
-    await until(() => started === 1);
-    await app.call(Note, { text: 'plain' });
-    await until(async () => textsOf(memory).length > 0 && (await count(database, 'memory_pending')) === 0);
-    expect(textsOf(memory)).toEqual(['plain']);
-    await database.query(`DELETE FROM skein.cluster_node WHERE name = 'old'`);
-    await waiting;
-    await until(() => memory.engrams().some(({ metadata }) => metadata?.stars === 4));
   });
 
   it('survives the loss of its only node, so that a handler recalls the same results after a takeover', async () => {

@@ -1,4 +1,4 @@
-// A rolling upgrade from an installed earlier release, under load. A service outside Skein counts the steps by their keys.
+// A rolling upgrade from the installed previous release, under load. A service outside Skein counts the steps by their keys.
 import { spawn } from 'node:child_process';
 import { hash, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -10,12 +10,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { jetstreamManager } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { FEATURES, readRoster } from '../../src/features/fleet/cluster/roster.ts';
 import { freePort, TOKEN } from '../runtime/nats/server.ts';
 import { until } from '../support/poll.ts';
 import { hasCluster, useCluster } from './cluster.ts';
-import { released, releasedVersion } from './install-release.ts';
 
+const released = process.env.SKEIN_TEST_RELEASED;
 const API_TOKEN = 'dummy-token-dummy-token-dummy-token-dummy';
 const NODES = ['a', 'b', 'c'];
 const ORDER_INTERVAL_MS = 400;
@@ -123,7 +122,6 @@ describe.skipIf(!hasCluster || released === undefined)('with SKEIN_TEST_RELEASED
     const nodes = await Promise.all(NODES.map((_, n) => up(earlier, n)));
     await cluster.balanced(3);
     const { database } = await cluster.link();
-    const earlierFeatures = (await readRoster(database, 'shop')).announced.get(NODES[0]);
     const sharedValues = async () => (await database.query('SELECT FROM skein.large_value')).length;
 
     const { token } = await api('/members/tokens', { members: ['kiosk-*'], contracts: ['switch'], ttlMs: 3_600_000 });
@@ -179,17 +177,15 @@ describe.skipIf(!hasCluster || released === undefined)('with SKEIN_TEST_RELEASED
     const upgrade = async () => {
       for (const n of NODES.keys()) {
         await exercise();
-        if (n > 0 && !earlierFeatures.includes('large-values')) expect(await sharedValues()).toBe(0);
         expect(await nodes[n].kill(), nodes[n].output).toBe(0);
         nodes[n] = await up(current, n);
         await cluster.balanced(3);
       }
       await until(sharedValues);
       await exercise();
-      // The partitions of this node move with shared values, and a release that lacks a feature cannot take its place.
+      // The partitions of this node move with shared values, and the previous release can take its place again.
       await nodes[0].kill();
-      if (FEATURES.every((feature) => earlierFeatures.includes(feature))) await up(earlier, 0);
-      else await expect(up(earlier, 0)).rejects.toThrow(/upgrade Skein on this node|use a newer Skein/);
+      await up(earlier, 0);
       loadEnd.abort();
     };
     await Promise.all([load('http', send), load('http', send), load('topic', publish), upgrade()]);
@@ -223,8 +219,7 @@ describe.skipIf(!hasCluster || released === undefined)('with SKEIN_TEST_RELEASED
 
     const command = startProgram(cluster.directory, [bin, 'verify', '--all', '--store', cluster.store]);
     await command.ended;
-    if (releasedVersion === '0.4.0') expect(command.output).toContain('use a newer Skein');
-    else expect(command.child.exitCode, command.output).toBe(0);
+    expect(command.child.exitCode, command.output).toBe(0);
     const verified = await cluster.skein(['verify', '--all', '--home', nodes[1].home]);
     expect(verified.code, verified.stdout + verified.stderr).toBe(0);
   });

@@ -1,17 +1,14 @@
 import { randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { FEATURES, removeNode, writeNode } from '../../src/features/fleet/cluster/roster.ts';
-import { ensureFleetSettings } from '../../src/features/fleet/cluster/settings.ts';
 import { rotateKeys } from '../../src/features/fleet/cluster/security/keyring.ts';
 import { agent, defineContract, fleet, Type } from '../../src/entry/fleet.ts';
 import { pruneCluster } from '../../src/operations/ledger/cluster.ts';
-import { migrate } from '../../src/runtime/postgres/index.ts';
 import { wholeValueSql } from '../../src/runtime/postgres/large-value-tables.ts';
 import { cli, expectVerified, tablesWith } from '../features/fleet/erasure.ts';
 import { clusterPlace } from '../features/fleet/places.ts';
 import { countCopies, newItem, pipeline, Process, storedCopiesTests } from '../features/fleet/stored-copies.ts';
 import { until } from '../support/poll.ts';
-import { hasCluster, ignoreLoadedAdapters, useCluster } from './cluster.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 
 const TEXT = 'Quixobar said: "é\\語"\n🧶\u0001\\'.repeat(300);
 const VALUES = [
@@ -147,36 +144,13 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the copies of a payload'
     await expectVerified({ flags: ['--home', place.home] });
   });
 
-  it('the store deduplicates values only once 0.4.0 nodes and commands are locked out', async () => {
-    const place = await newPlace();
-    const { database } = await place.cluster.join('other');
-    const settings = await ensureFleetSettings(database, 'shop', place.cluster.settings);
-    const features = FEATURES.filter((feature) => feature !== 'large-values');
-    const old = { name: 'old', session: 's', state: 'up', labels: {}, nats: 'down', accepts: [], refuses: {}, features };
-    const writeOld = () => writeNode(database, { ...settings, leaseMs: 3_600_000 }, old);
-    await writeOld();
-    const app = await place.open(pipeline().definition);
-    const isShared = async () => (await app.call(Process, newItem()).then(place.references)).length > 0;
-    expect(await isShared()).toBe(false);
-    await removeNode(database, 'shop', 's');
-    await until(isShared);
-    await expect(writeOld()).rejects.toThrow('(large-values)');
-    await expect(migrate(database, 'history', ['its only step'], undefined, 2)).rejects.toThrow('use a newer Skein');
-  });
-
-  it('step results are deduplicated only after the last node of an earlier release has left', async () => {
-    ignoreLoadedAdapters();
+  it('equal step results are stored once', async () => {
     const cluster = await servers.create({ partitions: 1 });
-    const { database } = await cluster.join('other');
-    const settings = await ensureFleetSettings(database, 'shop', cluster.settings);
-    const old = { name: 'old', session: 's', state: 'up', labels: {}, nats: 'down', accepts: [], refuses: {} };
-    await writeNode(database, { ...settings, leaseMs: 3_600_000 }, old);
     let copies = 0;
     const count = `SELECT 1 FROM skein.record r WHERE "table" = 'step' AND length(${wholeValueSql('r')}) > 20000`;
     const app = await cluster.open(pipeline(async () => (copies = (await database.query(count)).length)).definition);
-    const stepCopies = () => app.call(Process, newItem()).then(() => copies);
-    expect(await stepCopies()).toBe(3);
-    await removeNode(database, 'shop', 's');
-    await until(async () => (await stepCopies()) === 1);
+    const { database } = await cluster.link();
+    await app.call(Process, newItem());
+    expect(copies).toBe(1);
   });
 });

@@ -322,9 +322,13 @@ describe.skipIf(!hasKafka)('with Kafka, a sink', { timeout: 180_000 }, () => {
       return [Object.keys(hashes).map((key) => [key, places[key]]), JSON.stringify(events).includes("partitioner: 'kafka'")];
     };
     expect(await publish({ name: 'old' })).toEqual([oldPlaces, true]);
+    expect(await publish({ name: 'old', partitioner: 'legacy' })).toEqual([oldPlaces, false]);
     expect(await publish({ name: 'old', partitioner: 'kafka' })).toEqual([kafkaPlaces, false]);
     expect(await publish({ name: 'old' })).toEqual([kafkaPlaces, false]);
     expect(await publish({ name: 'new' })).toEqual([kafkaPlaces, false]);
     expect(await publish({ name: 'new' })).toEqual([kafkaPlaces, false]);
+    for (const name of ['old', 'new', 'newer']) {
+      await expect(publish({ name, partitioner: 'legacy' })).rejects.toThrow('only for a sink that already uses it');
+    }
   });
 });

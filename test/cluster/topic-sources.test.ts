@@ -1,5 +1,7 @@
 import { cpSync, rmSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { sha256Hex } from '../../src/core/kernel/index.ts';
+import { MoveCursor, SavePositions } from '../../src/features/fleet/core/index.ts';
 import { partitionDirectory } from '../../src/features/fleet/names.ts';
 import { agent, defineContract, fleet, Type } from '../../src/entry/index.ts';
 import { NatsClient } from '../../src/runtime/nats/index.ts';
@@ -314,6 +316,30 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a topic source', () => {
 
   describe('of JetStream', () => {
     sharedCases(newStream, servers);
+
+    it.each(['no position', 'a position that it shared'])(
+      'continues after the cursor of 0.3.0 if the fleet has %s, and then ignores that cursor',
+      async (stored) => {
+        const [topic, home] = [await newStream(), newProject().homeOf('a')];
+        await topic.publish(json([1, 2, 3]));
+        const { config, created } = await client.streams.streams.info(topic.source.subject);
+        const log = `${config.name} ${created}`;
+        const cursor = { name: `skein-source-${sha256Hex(`reader ${log}`).slice(0, 24)}`, how: 'set' };
+        const earlier = await fleet({ name: 'audit', agents: [agent('see', { inputs: [Item] }, () => {})] }).open({ home });
+        await earlier.host.say(MoveCursor, { ...cursor, after: 2 });
+        const positions = stored === 'no position' ? [] : [{ partition: 0, log, epoch: 0, next: 2, time: 0, isShared: true }];
+        await earlier.host.say(SavePositions, { source: sha256Hex('reader nats').slice(0, 16), positions });
+        await earlier.close();
+
+        const first = await read(topic.source, home);
+        expect(await first.receives(3)).toEqual([3]);
+        await first.running.host.say(MoveCursor, { ...cursor, after: 4 });
+        await first.running.drain();
+        await topic.publish(json([4, 5]));
+        expect(await (await read(topic.source, home)).receives(5)).toEqual([4, 5]);
+      },
+      LONG,
+    );
 
     it(
       'uses a consumer that an operator has created without changing its configuration',

@@ -1,186 +1,147 @@
+/** Which nodes a fleet admits. `released-upgrade.test.ts` runs the previous release itself. */
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { checkCluster } from '../../src/features/fleet/cluster/checks.ts';
 import { openDatabase } from '../../src/features/fleet/cluster/client.ts';
-import { watchEvictions } from '../../src/features/fleet/cluster/evicted-letters.ts';
-import { enableFeatures } from '../../src/features/fleet/cluster/feature-switch.ts';
-import { everyNodeSupports, FEATURES, removeNode, writeNode } from '../../src/features/fleet/cluster/roster.ts';
+import { FORMAT, raiseFormat } from '../../src/features/fleet/cluster/format.ts';
+import { isLive, readRoster } from '../../src/features/fleet/cluster/roster.ts';
 import { ensureFleetSettings } from '../../src/features/fleet/cluster/settings.ts';
-import { eraseUser } from '../../src/features/fleet/users/erase.ts';
-import { Jobs } from '../../src/features/fleet/users/jobs.ts';
-import { remoteUsers } from '../../src/features/fleet/users/methods.ts';
-import {
-  countLettersByAudience,
-  migrate,
-  migrateHistory,
-  migrateStore,
-  readOldestLetters,
-} from '../../src/runtime/postgres/index.ts';
-import { Ask, fleet, person } from '../../src/entry/index.ts';
-import { shard } from '../../src/entry/shards.ts';
-import { shop, Tell } from '../features/fleet/erasure.ts';
+import { ANNOUNCEMENT } from '../../src/migrations/features/fleet/cluster/features.ts';
+import { countLettersByAudience, migrate, migrateStore, readOldestLetters } from '../../src/runtime/postgres/index.ts';
 import { until } from '../support/poll.ts';
-import { hasCluster, ignoreLoadedAdapters, useCluster } from './cluster.ts';
+import { hasCluster, useCluster } from './cluster.ts';
 
-const REFUSED = /the node old runs an earlier version of Skein than the fleet shop .*: upgrade Skein on this node/;
-const enabled = ({ view }) => FEATURES.filter((feature) => everyNodeSupports(view, feature));
-
-it.each([
-  ['an earlier', null, [expect.stringContaining('repeat this after the upgrade')]],
-  ['the current', [], []],
-])('an erasure reports whether a node of %s release may still store blobs', async (_, blobs, unreached) => {
-  const ask = async (task) => (task.do === 'erase' ? { memories: [], unreached: [] } : task.phase === 'blobs' ? blobs : null);
-  const holders = { partitions: [], nodes: [{ name: 'a', ask }], backlogs: [], fields: { tell: 'who' }, isCluster: true };
-  expect(await eraseUser(holders, { user: 'ann', at: 1 }, { by: 'test', isRunning: true })).toMatchObject({ unreached });
-});
-
-it.each([
-  ['an earlier', { unreached: [] }, [expect.stringContaining('repeat this after the upgrade')]],
-  ['the current', { unreached: [], commonMemories: [] }, []],
-])('a client reports whether an erasure by %s release must be repeated', async (_, result, unreached) => {
-  const jobs = new Jobs();
-  const users = remoteUsers((request) => jobs.answer(request, async () => result));
-  expect(await users.forgetUser('ann')).toEqual({ commonMemories: [], unreached });
-});
+/** What the nodes of each release wrote into their rows. */
+const ANNOUNCED = {
+  '0.3.0': {},
+  '0.6.0': { features: ANNOUNCEMENT.features.slice(0, 17) },
+  '0.7.0': ANNOUNCEMENT,
+};
+const STOP_IT = /the node old \(process 7 on box\) runs a version of Skein that is too old .*: stop it first/;
+const LOCKED_OUT = /the node old runs .*: upgrade Skein on this node/;
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade', { timeout: 120_000 }, () => {
-  const servers = useCluster({ ownServers: true });
+  const servers = useCluster();
 
-  /** A fleet without nodes. `writeOld` adds or renews the row of a node of an earlier release. */
+  /** A fleet that no node of this release has joined. `writeOld` adds or renews the row of another node. */
   async function setUp() {
-    ignoreLoadedAdapters();
-    const cluster = await servers.create();
-    const other = await cluster.join('other');
-    const { database } = other;
-    const settings = await ensureFleetSettings(database, 'shop', cluster.settings);
-    const entry = { name: 'old', session: 's', state: 'up', labels: {}, nats: 'down', accepts: [], refuses: {} };
-    const writeOld = (features, where = database, leaseMs = 3_600_000) =>
-      writeNode(where, { ...settings, leaseMs }, { ...entry, features });
-    return { cluster, database, writeOld };
-  }
-
-  it('enables each feature when the last node without it has left, and then refuses such a node for good', async () => {
-    const { cluster, database, writeOld } = await setUp();
-    await writeOld(undefined);
-    const node = await cluster.join('shop');
-    expect(enabled(node)).toEqual([]);
-    await writeOld(FEATURES.slice(0, -1));
-    await until(() => enabled(node).length > 0);
-    expect(enabled(node)).toEqual(FEATURES.slice(0, -1));
-    await expect(writeOld(undefined)).rejects.toThrow(REFUSED);
-    // Its lease expires, and it tries to renew it afterwards.
-    await writeOld(FEATURES.slice(0, -1), database, -1);
-    await until(() => enabled(node).length === FEATURES.length);
-    await expect(writeOld(FEATURES.slice(0, -1))).rejects.toThrow(`(${FEATURES.at(-1)})`);
-    await node.close();
-    await removeNode(database, 'shop', 's');
-    await expect(writeOld(undefined)).rejects.toThrow(REFUSED);
-    expect(enabled(await cluster.join('shop'))).toEqual(FEATURES);
-  });
-
-  it('refuses a node with shard instances or a human member until the last older node has left', async () => {
-    const { cluster, database, writeOld } = await setUp();
-    await writeOld(undefined);
-    const agents = [shard('fix', { offers: [Tell], instances: { max: 2 } }, () => null), person('desk', { offers: [Ask] })];
-    for (const one of agents) {
-      await expect(cluster.open(fleet({ name: 'shop', agents: [one] }))).rejects.toThrow(
-        new RegExp(`${one.plan.name} .*: upgrade every node first`),
-      );
-    }
-    expect(await database.query("SELECT name FROM skein.cluster_node WHERE fleet = 'shop'")).toEqual([{ name: 'old' }]);
-    await removeNode(database, 'shop', 's');
-    const app = await cluster.open(fleet({ name: 'shop', agents }));
-    expect((await app.mesh.members()).map(({ name }) => name)).toContain('desk');
-  });
-
-  it('lists dead letters from old and new nodes, warns before the dead-letter limit of 0.3.0, and reports evictions', async () => {
-    const { cluster, database, writeOld } = await setUp();
-    await writeOld(undefined);
-    const [node, reports] = [await cluster.join('shop'), []];
-    await migrateStore(database);
-    const [{ id }] = await database.query(
-      "INSERT INTO skein.host (realm, host, name, ledger_root) VALUES ('flow', 'h', 'shop', '') RETURNING id",
-    );
-    const head = { id, name: 'shop', database, length: 0 };
-    const check = watchEvictions(
-      { nodes: () => node.nodes(), cipher: async () => null, report: (...report) => reports.push(report) },
-      async () => [head],
-    );
-    await database.query(
-      `INSERT INTO skein.record SELECT $1, 'host', 'dead', ('own/' || n)::bytea, 1, '{"at":' || 5000 - n || ',"audience":"a"}'
-       FROM generate_series(1, 3001) n`,
-      [id],
-    );
-    await database.query("DELETE FROM skein.record WHERE key = 'own/3001'");
-    const listing = async () => [
-      await readOldestLetters(database, id, { at: 0, key: '' }, 2),
-      await countLettersByAudience(database, id),
-    ];
-    const expected = [[3000, 2999].map((n) => ({ at: 5000 - n, key: `own/${n}` })), new Map([['a', 3000]])];
-    expect(await listing()).toEqual(expected);
-    await check();
-    const body = '{"detail":"evicted to make space for newer dead letters","letter":"own/3001","reason":"overloaded"}';
-    await database.query("INSERT INTO skein.ledger_entry VALUES ($1, 0, '\\x0103', '', $2, '', '')", [id, Buffer.from(body)]);
-    head.length = 1;
-    await removeNode(database, 'shop', 's');
-    await until(() => enabled(node).length > 0);
-    await check();
-    await check();
-    expect(reports).toEqual([
-      ['warn', expect.stringContaining('shop has 3000 dead letters or more')],
-      ['error', expect.stringContaining('dead letters of shop were lost (1)')],
-    ]);
-    // A database that no upgraded node has opened yet.
-    await database.query('DROP TABLE skein.letter_order');
-    expect(await listing()).toEqual(expected);
-  });
-
-  it('compresses the journal only when the last earlier node has left', async () => {
-    const { cluster, database, writeOld } = await setUp();
-    await writeOld(undefined);
-    const app = await cluster.open(shop());
-    const compressedRows = async () => {
-      await app.call(Tell, { who: 'ann', text: 'tea', how: 'recall' });
-      return (await database.query('SELECT 1 FROM skein.journal WHERE get_byte(inputs, 0) = 1')).length;
-    };
-    expect(await compressedRows()).toBe(0);
-    await removeNode(database, 'shop', 's');
-    await until(async () => (await compressedRows()) > 0);
-  });
-
-  it('compresses the journal only after every fleet in the database is upgraded and 0.3.0 commands are locked out', async () => {
     const cluster = await servers.create();
     const database = await openDatabase(cluster.store, {});
     onTestFinished(() => database.close());
-    await ensureFleetSettings(database, 'stopped', cluster.settings);
-    const app = await cluster.open(shop());
-    const compressedRows = async () => {
-      await app.call(Tell, { who: 'ann', text: 'tea', how: 'recall' });
-      return (await database.query('SELECT 1 FROM skein.journal WHERE get_byte(inputs, 0) = 1')).length;
-    };
-    // 0.3.0 makes this check before it verifies, explains, searches or prunes, and when a node starts.
-    const openAsEarlier = () => migrate(database, 'history', ['its only step']);
-    expect(await compressedRows()).toBe(0);
+    await ensureFleetSettings(database, 'shop', cluster.settings);
+    const writeOld = (announced, { where = database, lease = '1 hour', fleet = 'shop' } = {}) =>
+      where.query(
+        `INSERT INTO skein.cluster_node VALUES ($1, 'old', 's', now(), clock_timestamp() + $2::interval, $3)
+         ON CONFLICT (fleet, name) DO UPDATE SET expires_at = excluded.expires_at, info = excluded.info`,
+        [fleet, lease, { state: 'up', machine: 'box', pid: 7, labels: {}, nats: 'down', accepts: [], refuses: {}, ...announced }],
+      );
+    const names = async () => (await readRoster(database, 'shop')).nodes.filter(isLive).map(({ name }) => name);
+    return { cluster, database, writeOld, names };
+  }
+
+  it.each([
+    ['0.3.0', 'down'],
+    ['0.6.0', 'down'],
+    ['0.6.0', 'none'],
+  ])('refuses to start beside a node of %s whose NATS is %s, and leaves that node running', async (release, nats) => {
+    const { cluster, writeOld, names } = await setUp();
+    const renew = () => writeOld({ ...ANNOUNCED[release], nats });
+    await renew();
+    let outcome;
+    const joining = cluster.join('shop', nats === 'none' ? { nats: undefined } : {});
+    joining.then(() => (outcome = 'joined')).catch((error) => (outcome = error));
+    await until(() => renew().then(() => outcome));
+    expect(outcome).toMatchObject({ code: 'unsupported', message: expect.stringMatching(STOP_IT) });
+    await renew();
+    expect(await names()).toEqual(['old']);
+  });
+
+  it('names such a node in the checks of a cluster, and in a request to it', async () => {
+    const { cluster, writeOld } = await setUp();
+    await writeOld(ANNOUNCED['0.6.0']);
+    const checks = await checkCluster({ store: cluster.store, fleet: 'shop' });
+    expect(checks).toContainEqual({ name: 'roster', ok: false, detail: expect.stringMatching(STOP_IT) });
+    await expect((await cluster.link()).ask({ node: 'old' }, { verb: 'ping' })).rejects.toThrow(STOP_IT);
+  });
+
+  it.each(['0.3.0', '0.6.0'])('waits for the lease of a killed node of %s, and then never admits it again', async (release) => {
+    const { cluster, writeOld } = await setUp();
+    await writeOld(ANNOUNCED[release], { lease: '1 second' });
+    const node = await cluster.join('shop');
+    await expect(writeOld(ANNOUNCED[release])).rejects.toThrow(LOCKED_OUT);
+    await node.close();
+    await expect(writeOld(ANNOUNCED[release])).rejects.toThrow(LOCKED_OUT);
+  });
+
+  it('runs beside a node of 0.7.0, and enables the features that it checks', async () => {
+    const { cluster, database, writeOld, names } = await setUp();
+    await writeOld(ANNOUNCED['0.7.0']);
+    await cluster.join('shop', { node: 'new' });
+    await writeOld(ANNOUNCED['0.7.0']);
+    expect(await names()).toEqual(['new', 'old']);
+    expect(await database.query('SELECT features FROM skein.cluster_fleet')).toEqual([{ features: ANNOUNCEMENT.features }]);
+  });
+
+  it('runs beside the next format, and is refused once the fleet has left its own behind', async () => {
+    const { cluster, database, writeOld } = await setUp();
+    await writeOld({ ...ANNOUNCEMENT, format: FORMAT + 1 });
+    await (await cluster.join('shop')).close();
+    await database.query('UPDATE skein.cluster_format SET format = $1', [FORMAT + 1]);
+    await expect(cluster.join('shop')).rejects.toThrow('too old for the fleet shop: upgrade Skein on this node');
+    await expect(writeOld(ANNOUNCED['0.7.0'])).rejects.toThrow(LOCKED_OUT);
+  });
+
+  it('locks the commands of 0.4.0 out of the history, but not while another fleet runs such a node', async () => {
+    const { cluster, database, writeOld } = await setUp();
+    // 0.4.0 makes this check before it verifies, explains, searches or prunes, and when a node starts.
+    const openAsEarlier = () => migrate(database, 'history', [], undefined, 2);
+    await writeOld(ANNOUNCED['0.3.0'], { fleet: 'other' });
+    await expect(cluster.join('shop')).rejects.toThrow(/the node old of the fleet other .*: stop it first/);
     await openAsEarlier();
-    await cluster.join('stopped');
-    await until(async () => (await compressedRows()) > 0);
-    await migrateHistory(database);
+    await writeOld(ANNOUNCED['0.6.0'], { fleet: 'other' });
+    await cluster.join('shop');
     await expect(openAsEarlier()).rejects.toThrow(/have version 3, .*: use a newer Skein$/);
   });
 
-  it('serializes a race between an older node joining and new features being enabled', async () => {
+  it('serializes a race between an outdated node joining and the format being raised', async () => {
     const { database, writeOld } = await setUp();
     /** Commits `first` only when `second` is waiting for it. */
     const race = async (first, second) => {
+      const waiting = `SELECT 1 FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'advisory'`;
       const { outcome } = await database.transaction(async (transaction) => {
         await first(transaction);
-        const started = second().catch(String);
-        await until(async () => (await database.query('SELECT 1 FROM pg_locks WHERE NOT granted')).length > 0);
+        const started = database.transaction(second).catch(String);
+        await until(async () => (await database.query(waiting)).length > 0);
         return { outcome: started };
       });
       return outcome;
     };
-    const enable = (where = database) => enableFeatures(where, 'shop');
-    expect(await race((transaction) => writeOld(undefined, transaction), enable)).toBe(false);
-    await removeNode(database, 'shop', 's');
-    expect(await race(enable, () => writeOld(undefined))).toMatch(REFUSED);
+    const raise = (where) => raiseFormat(where, 'shop', async () => (await readRoster(where, 'shop')).nodes.filter(isLive));
+    const join = (where) => writeOld(ANNOUNCED['0.6.0'], { where });
+    expect(await race(join, raise)).toBe(false);
+    await database.query('DELETE FROM skein.cluster_node');
+    expect(await race(raise, join)).toMatch(LOCKED_OUT);
+  });
+
+  it('lists the dead letters of 0.3.0 before and after their index is built', async () => {
+    const { database } = await setUp();
+    await migrateStore(database);
+    await database.query(`DROP TABLE skein.letter_order; DROP FUNCTION skein.order_letter CASCADE;
+      DELETE FROM skein.schema_version WHERE component = 'letters'`);
+    const [{ id }] = await database.query(
+      "INSERT INTO skein.host (realm, host, name, ledger_root) VALUES ('flow', 'h', 'shop', '') RETURNING id",
+    );
+    await database.query(
+      `INSERT INTO skein.record SELECT $1, 'host', 'dead', ('own/' || n)::bytea, 1, '{"at":' || 50 - n || ',"audience":"a"}'
+       FROM generate_series(1, 30) n`,
+      [id],
+    );
+    const listing = async () => [
+      await readOldestLetters(database, id, { at: 0, key: '' }, 2),
+      await countLettersByAudience(database, id),
+    ];
+    const expected = [[30, 29].map((n) => ({ at: 50 - n, key: `own/${n}` })), new Map([['a', 30]])];
+    expect(await listing()).toEqual(expected);
+    await migrateStore(database);
+    expect(await listing()).toEqual(expected);
   });
 });

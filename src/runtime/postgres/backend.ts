@@ -7,10 +7,7 @@ import { PostgresStore } from './store.ts';
 import { migrateStore } from './store-tables.ts';
 import type { LogicalHost } from './tenure.ts';
 
-export interface PostgresBackendOptions extends Pick<
-  LogicalHost,
-  'database' | 'mayOpen' | 'cipher' | 'compressesJournal' | 'sharesLargeValues'
-> {
+export interface PostgresBackendOptions extends Pick<LogicalHost, 'database' | 'mayOpen' | 'cipher'> {
   /** The name under which blobs are stored, such as a fleet's name. Hosts with the same owner share their blobs. */
   readonly owner: string;
   /** Abort this signal when this process no longer runs the host, so that nothing keeps waiting for the database. */

@@ -121,15 +121,14 @@ export class CommitGroup {
    * Closes the group and builds its rows. Call it once per group and in order, because it appends to the Merkle log. A compressed
    * journal row is stored in `inputs`, and its `writes` has only the ids of its large values.
    */
-  finalize(compresses = false): FinalizedGroup {
+  finalize(): FinalizedGroup {
     const { id, incarnation, holder, range } = this.#tenure;
     const entries = new EntryRows(range);
     const journal: JournalRow[] = [];
     const addRow = (commit: number, kind: number, inputs: Uint8Array, writes: Uint8Array): void => {
       const sequence = this.first + commit;
       const ids = kind === 0 ? this.#valueIds.get(sequence) : undefined;
-      if (compresses || ids !== undefined) journal.push([sequence, kind, compressRow({ inputs, writes }), ids ?? EMPTY_BYTES]);
-      else journal.push([sequence, kind, inputs, writes]);
+      journal.push([sequence, kind, compressRow({ inputs, writes }), ids ?? EMPTY_BYTES]);
     };
     unpack(this.#packet.take(), this.#packet.length, {
       onWrite: () => {},

@@ -1,6 +1,7 @@
 /**
  * The PostgreSQL schema for history: checkpoints, public keys, the history index, pruning progress and the message search index.
  */
+import { KEEP_EXISTING_HASHES } from '../../migrations/runtime/postgres/backfills.ts';
 import type { Database } from './database.ts';
 import { migrate } from './migrate.ts';
 import { migrateStore } from './store-tables.ts';
@@ -41,7 +42,7 @@ const STEPS = [
   ${VIEWS}`,
 ];
 
-/** The message search index. It is versioned separately, so that nodes of the previous release can still open the history. */
+/** The message search index. */
 const SEARCH_STEPS = [
   `CREATE TABLE skein.search_head (
     host integer PRIMARY KEY, revision bigint NOT NULL, at bigint NOT NULL, pruned bigint NOT NULL, state text
@@ -59,28 +60,22 @@ const SEARCH_STEPS = [
 
 /**
  * The sizes of the checkpoints whose hashes a retention must keep. `saved_by` is `user`, a node's witness, or `upgrade`, which
- * stands for all sizes up to its own. It is versioned separately too.
+ * stands for all sizes up to its own.
  */
 const SAVED_STEPS = [
   `CREATE TABLE skein.ledger_saved (
     host integer NOT NULL, saved_by text NOT NULL, size bigint NOT NULL, at timestamptz NOT NULL DEFAULT now(),
     PRIMARY KEY (host, saved_by, size)
   );
-  INSERT INTO skein.ledger_saved SELECT id, 'upgrade', ledger_length FROM skein.host WHERE ledger_length > 0`,
+  ${KEEP_EXISTING_HASHES}`,
 ];
 
-/**
- * These versions of the component `history` change no table. Each says that rows may have the format of a feature, and is set only
- * after a rolling upgrade. A new entry in `STEPS` must come after an empty one for each.
- */
-export const HISTORY_VERSIONS: ReadonlyMap<string, number> = new Map([
-  ['compressed-journal', 2],
-  ['large-values', 3],
-]);
+/** The versions 2 and 3 of the component `history` change no table. A new entry in `STEPS` must come after two empty ones. */
+export const HISTORY_VERSION_MAX = 3;
 
 export async function migrateHistory(database: Database): Promise<void> {
   await migrateStore(database);
-  await migrate(database, 'history', STEPS, undefined, Math.max(...HISTORY_VERSIONS.values()));
+  await migrate(database, 'history', STEPS, undefined, HISTORY_VERSION_MAX);
   await migrate(database, 'views', [GUARDED_VIEWS]);
   await migrate(database, 'search', SEARCH_STEPS);
   await migrate(database, 'saved-checkpoints', SAVED_STEPS);

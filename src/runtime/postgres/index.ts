@@ -37,10 +37,10 @@ export {
   FLEET_REALM,
   OF_FLEET,
 } from './history-rows.ts';
-export { HISTORY_VERSIONS, migrateHistory } from './history-tables.ts';
+export { HISTORY_VERSION_MAX, migrateHistory } from './history-tables.ts';
 export { applyPrunings, planPrune } from './prune.ts';
 export { postgresErasable } from './erasable.ts';
-export { keepAllHashes, keepCheckpoint } from './prune-collapse.ts';
+export { keepCheckpoint } from './prune-collapse.ts';
 export { sweepBlobs } from './prune-blobs.ts';
 export { pruneThroughOwner, pruneWithoutOwner } from './prune-request.ts';
 export { changeWitness, compareWitness, countLostEntries, nodeWitnessPath, witnessLedgers } from './witness.ts';

@@ -1,7 +1,8 @@
 /**
- * Lists dead letters by age and counts them, without reading them. Triggers maintain the table `letter_order`, so it also covers
- * what nodes of an earlier release write. An index on the values of `record` would make every update of a record more expensive.
+ * Lists dead letters by age and counts them, without reading them. Triggers maintain the table `letter_order`, because an index
+ * on the values of `record` would make every update of a record more expensive.
  */
+import { fillLetterOrderSql } from '../../migrations/runtime/postgres/backfills.ts';
 import type { LetterPosition, LetterTally } from '../../core/ports/index.ts';
 import type { Database, Queryable } from './database.ts';
 import { migrate } from './migrate.ts';
@@ -12,8 +13,7 @@ const timeIn = (value: string): string => `substring(left(${value}, 32) FROM '^[
 const audienceIn = (value: string): string => `substring(left(${value}, 512) FROM '^[{]"at":[^,]*,"audience":"([^"]*)"')`;
 const COLUMNS = `host, key, coalesce(${timeIn('value')}, 0) AS at, ${audienceIn('value')} AS audience`;
 
-// Migrated separately, so that nodes of an earlier release can still open the store's tables. An encrypted letter gets the time at
-// which it was first stored.
+// An encrypted letter gets the time at which it was first stored.
 const STEPS = [
   `CREATE TABLE skein.letter_order (
     host integer NOT NULL, key bytea NOT NULL, at bigint NOT NULL, audience text, PRIMARY KEY (host, key)
@@ -34,7 +34,7 @@ const STEPS = [
     FOR EACH ROW WHEN (NEW."table" = 'dead' AND NEW.room = 'host') EXECUTE FUNCTION skein.order_letter();
   CREATE TRIGGER letter_deleted AFTER DELETE ON skein.record
     FOR EACH ROW WHEN (OLD."table" = 'dead' AND OLD.room = 'host') EXECUTE FUNCTION skein.order_letter();
-  INSERT INTO skein.letter_order SELECT ${COLUMNS} FROM skein.record WHERE host = ANY (ARRAY(SELECT id FROM skein.host)) AND ${IS_LETTER}`,
+  ${fillLetterOrderSql(COLUMNS, IS_LETTER)}`,
 ];
 
 /** The store's own tables must already exist. */
@@ -70,7 +70,7 @@ export async function countLettersByAudience(from: Queryable, host: number): Pro
   return rows.every(({ audience }) => audience !== null) ? new Map(rows.map((row) => [row.audience!, row.count])) : null;
 }
 
-/** The table is missing until a node of this release has started, and a role may not have been granted it. */
+/** A reader does not create the table, and its role may not have been granted it. */
 async function letters(from: Queryable): Promise<string> {
   const readable = await from.query("SELECT 1 WHERE has_table_privilege(to_regclass('skein.letter_order'), 'SELECT')");
   return readable.length > 0 ? 'skein.letter_order l' : `(SELECT ${COLUMNS} FROM skein.record WHERE ${IS_LETTER}) l`;

@@ -1,5 +1,6 @@
 /**
  * Creates and upgrades the tables in Skein's schema. Each component has its own version, which is the number of steps applied.
+ * A program refuses a component with more steps than it knows. So a change that must allow a rolling upgrade is a new component.
  */
 import { NewerStoreError } from '../../core/ports/index.ts';
 import type { Database, Queryable } from './database.ts';

@@ -79,15 +79,6 @@ export async function keepWitnessed(
   );
 }
 
-/** Keeps all hashes up to the ledger's current length. Call it while nodes of an earlier release, which record nothing, run. */
-export async function keepAllHashes(from: Queryable, { id }: StoredHost, length: number): Promise<void> {
-  await from.query(
-    `WITH replaced AS (DELETE FROM skein.ledger_saved WHERE host = $1 AND saved_by = 'upgrade' AND size < $2)
-     INSERT INTO skein.ledger_saved VALUES ($1, 'upgrade', $2) ON CONFLICT DO NOTHING`,
-    [id, length],
-  );
-}
-
 /** Whether this ledger size is inside a collapsed subtree. */
 export async function isCollapsed(from: Queryable, { id }: StoredHost, size: number): Promise<boolean> {
   const [next] = await from.query<Subtree & { isPruned: boolean }>(

@@ -34,7 +34,7 @@ export async function readRecords(from: Queryable, host: number, query: StoreQue
   const select = async (condition: string, ...values: unknown[]): Promise<StoredWrite[]> => {
     const read = (value: string): Promise<RecordRow[]> =>
       from.query(`SELECT key, version, ${value} AS value ${OF_TABLE} AND ${condition}`, [host, room, table, ...values]);
-    // The plain query is quicker to plan, and works before an upgrade too. The second reads records and values in one snapshot.
+    // The plain query is quicker to plan. The second reads records and values in one snapshot.
     let rows = await read('value');
     if (rows.some(({ value }) => value.startsWith(MARK))) {
       rows = await read(wholeValueSql('r'));

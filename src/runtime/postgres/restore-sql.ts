@@ -1,6 +1,6 @@
 /**
  * The SQL with which a database tells that it may have the data of erased users. The views and the commands that bypass the nodes
- * share it. The nodes write the tables that it reads, which a database of an earlier release may lack.
+ * share it. The tables that it reads exist only once a node has created them.
  */
 export const IDENTITY_SQL = {
   copy: `SELECT 'skein.schema_version'::regclass::oid || '/' || oid AS value FROM pg_database WHERE datname = current_database()`,
@@ -44,7 +44,7 @@ const IS_PENDING = 'has erasures that the fleet has yet to repeat after a restor
 
 /**
  * A PL/pgSQL block that raises an error if the data of the fleet in the variable `given` must not be read. A standby has a start
- * time of its own, so it relies on `is_waiting`. Version 0.4.0 left the erasures pending that running nodes had repeated.
+ * time of its own, so it relies on `is_waiting`. A pending erasure counts only until the user index shows it as done.
  */
 export const CHECK_FLEET: string = `DECLARE problem text; origin record; BEGIN
   IF ${exists('erasure_head')} THEN

@@ -40,8 +40,7 @@ const STEPS = [
 
 /**
  * Links a blob to each end user for whom it was stored, by the hash of their id. An empty hash means that it was stored for
- * no user, and no link that its origin is unknown. It is a separate component, so that nodes of an earlier release can still open
- * the store. The foreign key also removes the links of the blobs that those nodes delete.
+ * no user, and no link that its origin is unknown. The foreign key removes the links of a deleted blob.
  */
 const BLOB_USER_STEPS = [
   `CREATE TABLE skein.blob_user (

@@ -108,7 +108,7 @@ export class PostgresStore implements Store, Ledger, Journal {
     // Starts a new group if none is waiting, or if the last one is full.
     if (waiting.at(-1)?.group.isFull !== false) waiting.push({ group: new CommitGroup(tenure, commit.sequence), dones: [] });
     const { group, dones } = waiting.at(-1)!;
-    const { cipher, journal, realm, host, sharesLargeValues } = this.#options;
+    const { cipher, journal, realm, host } = this.#options;
     const encrypted = encryptCommit(cipher, commit);
     if (journal === undefined) {
       group.add(encrypted, undefined);
@@ -119,7 +119,7 @@ export class PostgresStore implements Store, Ledger, Journal {
       // the plaintext and is stored unencrypted, so that an auditor needs no key.
       const { texts, digest } = inputs.takeDigested(commit, host, tenure.incarnation);
       const digested = { ...encrypted, entries: [...encrypted.entries, digest] };
-      if (cipher == null && sharesLargeValues?.() === true) group.addSharing(digested, texts);
+      if (cipher == null) group.addSharing(digested, texts);
       else group.add(digested, encryptJournal(cipher, texts));
     }
     dones.push(done);
@@ -204,8 +204,8 @@ export class PostgresStore implements Store, Ledger, Journal {
   }
 
   async #write({ tenure, ended }: OpenState, group: CommitGroup): Promise<StoreError | null> {
-    const { database, name, compressesJournal } = this.#options;
-    const finalized = group.finalize(compressesJournal?.());
+    const { database, name } = this.#options;
+    const finalized = group.finalize();
     void vacuumRecords(database, finalized.puts.length + finalized.deletions.length);
     // The first attempt (`writeShared`) shares a statement with other hosts' groups. Retries write this group alone, in case it
     // caused the failure.

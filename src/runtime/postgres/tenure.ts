@@ -28,10 +28,6 @@ export interface LogicalHost {
    * it is kept.
    */
   readonly journal?: 'contracts' | 'full';
-  /** Whether new journal rows may be compressed, which release 0.3.0 cannot read. It is asked for every write. Default: no. */
-  readonly compressesJournal?: () => boolean;
-  /** Likewise for references to large values, which release 0.4.0 cannot read. An encrypted store has none. */
-  readonly sharesLargeValues?: () => boolean;
   /**
    * Decides, in the opening transaction, whether this process may take the host, for example by checking its lease. It is called
    * on every reopening. By default, a host may be taken only if no other holder has it open.

@@ -56,15 +56,11 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
       [{ id: host.id }] = await transaction.query('SELECT id FROM skein.host WHERE host = $1', [host.host]);
       return true;
     };
-    // Both forms occur in a journal that has been through an upgrade.
-    let writes = 0;
-    const compressesJournal = () => (writes += 1) % 3 !== 0;
     const crash = (store) => (store.abandon(), close(store));
     const replace = `UPDATE skein.ledger_entry SET body = convert_to(replace(convert_from(body, 'UTF8'), $2, $3), 'UTF8') WHERE host = $1`;
     return {
       host,
-      store: () =>
-        stores[stores.push(new PostgresStore({ database, ...host, journal: 'contracts', mayOpen, compressesJournal })) - 1],
+      store: () => stores[stores.push(new PostgresStore({ database, ...host, journal: 'contracts', mayOpen })) - 1],
       history: () => new PostgresHistory(database, host),
       age: () => indexHistory(database, host, { blockRows: 1 }),
       pruned: () => applyPrunings(database, host),

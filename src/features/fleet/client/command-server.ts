@@ -169,11 +169,7 @@ export class CommandServer {
     const sender = sent && signalSender(sent.name, sent.data, [...this.#definition.inputs, ...this.#definition.offers]);
     const byName = access.byName?.bind(access);
     if (sender === undefined || byName === undefined) return resolveMessageId(access, id);
-    const own = await findRecipient(access, { byName }, id, sender).catch((error: unknown) =>
-      // During a rolling upgrade, ids are not yet per user.
-      error instanceof SkeinError && error.code === 'unavailable' ? null : Promise.reject(error),
-    );
-    return own ?? resolveMessageId(access, id);
+    return (await findRecipient(access, { byName }, id, sender)) ?? resolveMessageId(access, id);
   }
 
   #send(flow: ServedFlow, { op: _op, token, afterBacklog, ...message }: SendRequest): Promise<Receipt> {

@@ -1,11 +1,12 @@
 /**
  * Admits a starting node to its cluster by adding it to the roster, the table of nodes in PostgreSQL. A node is rejected if its
- * database cannot commit, its name is taken, its clock is skewed, or it and another node cannot talk over NATS.
- * If neither has NATS, it is a *standby*: it waits, and takes over when the other has ended.
+ * database cannot commit, its name is taken, its clock is skewed, another node is outdated, or the two cannot talk over
+ * NATS. If neither has NATS, it is a *standby*: it waits, and takes over when the other has ended.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ClosedError, SkeinError } from '../../../core/kernel/index.ts';
 import { type Database, missingPrivileges, trialCommit } from '../../../runtime/postgres/index.ts';
+import { describeOutdated, isOutdated, raiseFormat } from './format.ts';
 import { forgetDeadNodes, isLive, type NodeEntry, readRoster, removeNode, type Roster, writeNode } from './roster.ts';
 import type { FleetSettings, NodeInfo } from './types.ts';
 
@@ -77,19 +78,22 @@ export async function enterRoster(
         }
         seenExpiries.set(other.session, other.expiresAt);
       }
-      return conflicts.length === 0 && writeNode(transaction, fleet, entry);
+      if (conflicts.length > 0) return false;
+      const liveNodes = async (): Promise<NodeInfo[]> => (await readRoster(transaction, fleet.name)).nodes.filter(isLive);
+      return (await raiseFormat(transaction, fleet.name, liveNodes)) && writeNode(transaction, fleet, entry);
     });
     if (isAdmitted) return;
   }
 }
 
 export function isStandbyFor(node: Pick<NodeEntry, 'name' | 'nats'>, other: NodeInfo): boolean {
-  return node.nats === 'none' && other.nats === 'none' && node.name !== other.name;
+  return node.nats === 'none' && other.nats === 'none' && node.name !== other.name && !isOutdated(other);
 }
 
 /** Returns the error that prevents `node` from running beside `other`, or null if there is none or `other` is not alive. */
 export function conflictWith(node: Pick<NodeEntry, 'name' | 'nats'>, other: NodeInfo): SkeinError | null {
   if (!isLive(other)) return null;
+  if (isOutdated(other)) return new SkeinError('unsupported', describeOutdated(other));
   const where = `process ${other.pid} on ${other.machine}`;
   if (other.name === node.name) {
     return new SkeinError(

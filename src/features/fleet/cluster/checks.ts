@@ -8,6 +8,7 @@ import type { Database } from '../../../runtime/postgres/index.ts';
 import { partitionCount } from '../names.ts';
 import { describePlacement, type Placement } from '../partition/placement.ts';
 import { clockProblem, conflictWith, isStandbyFor } from './admission.ts';
+import { describeOutdated, isOutdated } from './format.ts';
 import { describeHostRefusals } from './asker.ts';
 import { connectCluster, type ConnectClusterOptions, openDatabase } from './client.ts';
 import { readRecord } from './node-record.ts';
@@ -123,6 +124,8 @@ async function checkFleet(
     checks.push(check('node', conflict?.message ?? null, `no other node of ${fleet.name} is in the way of ${options.node}`));
   }
   if (live.length === 0) return [...checks, check('roster', null, `no node of ${fleet.name} is up`)];
+  const outdated = live.filter(isOutdated);
+  if (outdated.length > 0) return [...checks, check('roster', outdated.map(describeOutdated).join('; '), '')];
   const pingErrors = hasNats === true ? await pingNodes(fleet, roster, options) : null;
   const unowned = roster.owners.filter(({ node }) => node === null);
   const isStarting = live.some(({ accepts, refuses }) => accepts.length + Object.keys(refuses).length === 0);

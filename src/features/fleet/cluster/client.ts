@@ -6,6 +6,7 @@ import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import type { Database, DatabaseOptions, FleetStores } from '../../../runtime/postgres/index.ts';
 import { askSocket } from '../client/socket-request.ts';
 import { Asker, type EnvelopeTransport } from './asker.ts';
+import { describeOutdated, isOutdated } from './format.ts';
 import { readRecord, recordPath } from './node-record.ts';
 import { ClientMailbox } from './mailbox.ts';
 import { sendSealed } from './sealed-requests.ts';
@@ -53,11 +54,12 @@ export async function connectCluster(options: ConnectClusterOptions): Promise<Cl
     // If the target node runs in `home`, use its command socket. The node's record in that directory names its process
     // (`session`). Otherwise connect to NATS, where `openSeal` provides the key that encrypts requests.
     const transport: EnvelopeTransport = async (node, envelope, signal) => {
+      if (isOutdated(node)) throw noRoute(describeOutdated(node));
       if (home !== undefined && readRecord(home, fleet.name)?.session === node.session) {
         const reply = await askSocket(recordPath(home, fleet.name), 'envelope', JSON.parse(envelope), SOCKET_MS);
         return typeof reply !== 'string' && reply.ok ? JSON.stringify(reply['answer']) : null;
       }
-      if (node.hasMailbox === true && (nats === undefined || node.nats === 'none')) {
+      if (nats === undefined || node.nats === 'none') {
         try {
           seal ??= await (sealing ??= cipher()
             .then((keyring) => openSeal(database, fleet.name, keyring))
@@ -68,13 +70,6 @@ export async function connectCluster(options: ConnectClusterOptions): Promise<Cl
           throw isTemporary ? error : noRoute(errorMessage(error));
         }
       }
-      // A node of Skein 0.6.0 or earlier has no mailbox.
-      if (node.nats === 'none') {
-        throw noRoute(
-          `the node ${node.name} runs without NATS: run this in its home on ${node.machine}, or start it with --nats`,
-        );
-      }
-      if (nats === undefined) throw noRoute(`reaching the node ${node.name} requires NATS: pass --nats or set SKEIN_NATS`);
       connecting ??= (async () =>
         Messenger.connect(withNatsSecurity(nats, security), fleet, await openSeal(database, fleet.name, await cipher())))();
       messenger ??= await connecting.catch((error: Error) => {

@@ -5,7 +5,6 @@ import type { Partitions } from '../partition/start.ts';
 import { keepRecordsExpiring } from '../retention/keep-expiring.ts';
 import type { ExpiringPartition } from '../retention/partition.ts';
 import type { FleetDefinition } from '../types.ts';
-import { everyNodeSupports } from './roster.ts';
 import type { ClusterNode, NodePlugin } from './types.ts';
 
 export function startExpiry(
@@ -17,7 +16,7 @@ export function startExpiry(
 ): NodePlugin {
   const { name } = definition;
   const partitions = async (): Promise<readonly ExpiringPartition[]> => {
-    if (!node.holds(partitionHost(name, 0)) || !everyNodeSupports({ nodes: await node.nodes() }, 'expiry')) return [];
+    if (!node.holds(partitionHost(name, 0))) return [];
     // Data in one partition can keep a record of another, so all must be read.
     const { databases, unreached } = await stores();
     if (unreached.length > 0) throw new Error(unreached[0]!.problem);

@@ -79,7 +79,6 @@ export class AnyNode {
       if (request.op === 'describe' && request.allNodes === true && 'value' in answer) {
         return { value: combine(answer.value as FleetSummary, await describeNodes(link)) };
       }
-      if (request.op === 'mesh-2' && isUnsupported(answer)) return (await this.#askUpgradedNode(link, node, request)) ?? answer;
       if (request.op !== 'send' || !('error' in answer) || answer.error.code !== 'invalid-option') return answer;
       // Nothing was sent. If that is because the node's code lacks the contract, use a node that has it.
       const accepting = (await describeNodes(link)).filter(({ accepts }) => includesContract(accepts, request.type));
@@ -131,17 +130,6 @@ export class AnyNode {
     return answer;
   }
 
-  /** During a rolling upgrade, finds a node that supports a request which `refusing` does not. The request must be safe to repeat. */
-  async #askUpgradedNode(link: ClusterLink, refusing: string, request: FleetRequest): Promise<FleetAnswer | string | null> {
-    for (const { node } of await describeNodes(link)) {
-      if (node === refusing) continue;
-      this.#node = node;
-      const answer = await this.#ask(link, node, request);
-      if (typeof answer === 'string' || !isUnsupported(answer)) return answer;
-    }
-    return null;
-  }
-
   #acquire(): Promise<ClusterLink> {
     clearTimeout(this.#idleTimer);
     this.#activeCalls += 1;
@@ -183,10 +171,6 @@ export class AnyNode {
     const candidates = reachable.length > 0 ? reachable : up;
     return (localNode ?? candidates[randomInt(candidates.length)]!).name;
   }
-}
-
-function isUnsupported(answer: FleetAnswer): boolean {
-  return 'error' in answer && answer.error.code === 'unsupported';
 }
 
 async function askNode(link: ClusterLink, node: string, request: FleetRequest): Promise<FleetAnswer | string> {

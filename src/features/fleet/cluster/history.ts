@@ -16,14 +16,11 @@ import { inSnapshot, type LedgerHead, readLedgerHead } from '../../../runtime/po
 import { migrateHistory } from '../../../runtime/postgres/history-tables.ts';
 import { applyPrunings, planPrune } from '../../../runtime/postgres/prune.ts';
 import { sweepBlobs } from '../../../runtime/postgres/prune-blobs.ts';
-import { keepAllHashes } from '../../../runtime/postgres/prune-collapse.ts';
 import { pruneThroughOwner } from '../../../runtime/postgres/prune-request.ts';
 import { changeWitness, nodeWitnessPath, witnessLedgers } from '../../../runtime/postgres/witness.ts';
 import { clusterPartition } from '../inspect/cluster-source.ts';
 import { indexInBackground } from '../search/indexer.ts';
-import { watchEvictions } from './evicted-letters.ts';
 import { expireClaims } from './memory/memory-claims.ts';
-import { everyNodeSupports } from './roster.ts';
 import { encryptStoredRows } from './security/encrypt-stored.ts';
 import type { ClusterNode, NodePlugin } from './types.ts';
 
@@ -56,10 +53,6 @@ export async function startHistory(
   // A ledger that has not grown is rarely looked at, because its partition's journal then grows little or not at all.
   const lastPasses = new Map<string, { readonly length: number; readonly at: number }>();
   const indexLedgers = async (): Promise<void> => {
-    const nodes = await node.nodes();
-    const hasOlderNodes = nodes.length > 0 && !everyNodeSupports({ nodes }, 'subtree-roots');
-    // An older node does not record which checkpoints its witness has.
-    for (const head of hasOlderNodes ? await heads() : []) await keepAllHashes(head.database, head, head.length);
     for (const head of (await heads()).filter(isHeld)) {
       const last = lastPasses.get(head.name);
       const at = performance.now();
@@ -80,7 +73,6 @@ export async function startHistory(
   // Prunes the history older than `maxAgeMs`. In each database, the owner of the first partition also deletes the blobs and claims that are
   // no longer needed.
   const applyRetention = async ({ maxAgeMs, keepHashes = false }: Retention): Promise<void> => {
-    const isUpgraded = everyNodeSupports({ nodes: await node.nodes() }, 'subtree-roots');
     const before = Math.max(0, Math.floor(Date.now() - maxAgeMs));
     const all = await heads();
     for (const held of all.filter(isHeld)) {
@@ -88,7 +80,7 @@ export async function startHistory(
         const { database } = held;
         // Each round needs the ledger's current length.
         const head = { ...held, length: (await readLedgerHead(database, held))!.length };
-        const plan = await inSnapshot(database, (snapshot) => planPrune(snapshot, head, before, isUpgraded && !keepHashes));
+        const plan = await inSnapshot(database, (snapshot) => planPrune(snapshot, head, before, !keepHashes));
         if (plan.entries + plan.commits > 0) {
           await pruneThroughOwner(
             database,
@@ -104,7 +96,7 @@ export async function startHistory(
     for (const [database, [first]] of Map.groupBy(all, (head) => head.database)) {
       if (isHeld(first!)) {
         await sweepBlobs(database, { fleet: fleet.name, before, keys: node, signal });
-        if (isUpgraded) await expireClaims(database, fleet.name, maxAgeMs);
+        await expireClaims(database, fleet.name, maxAgeMs);
       }
     }
   };
@@ -113,13 +105,9 @@ export async function startHistory(
   const encrypted = new Set<string>();
   const encryptRows = async (): Promise<void> => {
     for (const [database, [first]] of Map.groupBy(await heads(), (head) => head.database)) {
-      if (
-        isHeld(first!) &&
-        !encrypted.has(first!.name) &&
-        (await encryptStoredRows(database, fleet, cipher!, () => node.nodes(), signal))
-      ) {
-        encrypted.add(first!.name);
-      }
+      if (!isHeld(first!) || encrypted.has(first!.name)) continue;
+      await encryptStoredRows(database, fleet, cipher!, signal);
+      encrypted.add(first!.name);
     }
   };
   // Runs `work` periodically until the node stops. A failure is reported once, not at each repeat.
@@ -144,7 +132,6 @@ export async function startHistory(
   const others = [
     repeat('indexing the history', fleet.leaseMs, indexLedgers),
     repeat('indexing the messages', fleet.leaseMs, indexMessages),
-    repeat('checking for evicted dead letters', fleet.leaseMs, watchEvictions(node, heads)),
   ];
   if (cipher !== null) others.push(repeat('encrypting the stored rows', fleet.leaseMs, encryptRows));
   if (retention !== undefined) {

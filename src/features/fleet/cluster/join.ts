@@ -7,6 +7,7 @@ import { hostname } from 'node:os';
 import { dirname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
+import { checkOtherFleets, lockOutHistoryReaders } from '../../../migrations/features/fleet/cluster/features.ts';
 import { askHost, serveCommands } from '../../../platform/host-commands.ts';
 import { StoreError } from '../../../core/ports/index.ts';
 import { type ControlAnswer, type ControlServer, createStateDirectory } from '../../../runtime/embedded/index.ts';
@@ -63,6 +64,7 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
     closeLater(await serveNodeSocket(home, options.fleet, () => node));
     await checkDatabase(database, warn);
     const fleet = await ensureFleetSettings(database, options.fleet, options);
+    await checkOtherFleets(database, fleet.name);
     const admission = closeLater(
       await admitNode({
         database,
@@ -125,7 +127,7 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
     node.monitor({ degraded: () => admission.problems() });
     await node.renew();
     if (messenger !== null) await checkReachable(node, messenger.name);
-    await node.startEnablingFeatures();
+    await lockOutHistoryReaders(database);
     node.emit('joined', 'info', `joined the fleet ${fleet.name} as the node ${name}, in PostgreSQL at ${database.name}`);
     return node;
   } catch (error) {

@@ -32,7 +32,7 @@ export function migrateLosses(database: Database): Promise<void> {
 /** A node's second report with the same `key` adds nothing. */
 export async function recordLoss({ heartbeatDatabase, fleet, name }: ClusterNode, key: string, loss: Loss): Promise<void> {
   const report = { ...loss, noticedAt: Date.now() };
-  await migrateLosses(heartbeatDatabase); // a backup of an earlier release lacks the table
+  await migrateLosses(heartbeatDatabase); // the restored backup may lack the table
   await heartbeatDatabase.query('INSERT INTO skein.lost_commits VALUES ($1, $2, now(), $3, $4) ON CONFLICT DO NOTHING', [
     fleet.name,
     `${name} ${loss.server} ${key}`,

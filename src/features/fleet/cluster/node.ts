@@ -11,13 +11,13 @@ import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/in
 import type { Database } from '../../../runtime/postgres/index.ts';
 import { clockProblem } from './admission.ts';
 import { Asker, type EnvelopeTransport, type Envelope, MESSAGE_BYTES_MAX } from './asker.ts';
-import { enableFeatures, hasAllFeatures, refuseEarlierCommands } from './feature-switch.ts';
+import { FORMAT } from './format.ts';
 import { Heartbeat } from './heartbeat.ts';
 import { PartitionHolder } from './partition-holder.ts';
 import type { Messenger } from './messenger.ts';
 import type { ClusterEvent, Labels } from './options.ts';
 import { RollbackWatch } from './rollback-watch.ts';
-import { everyNodeSupports, FEATURES, isLive, type NodeEntry, removeNode, type Roster } from './roster.ts';
+import { isLive, type NodeEntry, removeNode, type Roster } from './roster.ts';
 import type { AskOptions, AskTarget, ClusterNode, ClusterView, FleetSettings } from './types.ts';
 import type { HostOwner, LeasedHost, NodeInfo, NodeMonitor } from './types.ts';
 
@@ -65,9 +65,6 @@ export class Node implements ClusterNode {
   /** The current problems that have already been logged. */
   #warned: readonly string[] = [];
   #closing: Promise<void> | null = null;
-  /** The `performance.now()` from which renewals try to enable the fleet's features. */
-  #enableFrom = Infinity;
-  #enabling: Promise<void> | null = null;
 
   /** The node must already be in the roster. */
   constructor(parts: NodeParts, roster: Roster) {
@@ -91,9 +88,6 @@ export class Node implements ClusterNode {
       fleet,
       node: parts,
       cipher: parts.cipher,
-      compressesJournal: () => everyNodeSupports(this.view, 'compressed-journal'),
-      storesChats: () => everyNodeSupports(this.view, 'stored-chats'),
-      sharesLargeValues: () => everyNodeSupports(this.view, 'large-values'),
       hasLease: () => this.hasLease,
       emit: (change, level, detail, host) => this.emit(change, level, detail, host),
       onChange: () => void this.announce(),
@@ -198,15 +192,6 @@ export class Node implements ClusterNode {
     }));
   }
 
-  /** Enables the features that every node supports, now or after a later renewal. Call it when the node has been admitted. */
-  async startEnablingFeatures(): Promise<void> {
-    if (!hasAllFeatures(this.view)) {
-      await this.#switchFormats();
-      await this.#asker.read();
-    }
-    this.#enableFrom = 0;
-  }
-
   /** Publishes whether this node runs a sector coordinator, the part of the mesh that manages the node's members. */
   setSector(isSector: boolean): Promise<unknown> {
     this.#sector = isSector ? { isSector } : {};
@@ -306,8 +291,6 @@ export class Node implements ClusterNode {
   close(): Promise<void> {
     return (this.#closing ??= (async () => {
       await this.drain(null);
-      this.#enableFrom = Infinity;
-      await this.#enabling;
       await this.#announcing;
       await this.#heartbeat.stop();
       // If removing the row fails, the lease expires by itself.
@@ -335,9 +318,6 @@ export class Node implements ClusterNode {
     this.watch.applyRoster(roster);
     if (this.watch.hasStopped) return;
     this.#holder.applyRoster(roster, wasCutOff);
-    // An outage of the database expires every lease. Nodes of an earlier release get time to renew theirs.
-    if (wasCutOff) this.#enableFrom = Math.max(this.#enableFrom, performance.now() + this.fleet.leaseMs);
-    if (performance.now() >= this.#enableFrom && !hasAllFeatures(roster)) this.#enabling ??= this.#enableFeatures();
     const problems = this.#problems();
     for (const problem of problems) if (!this.#warned.includes(withoutNumbers(problem))) this.report('warn', problem);
     this.#warned = problems.map(withoutNumbers);
@@ -348,20 +328,6 @@ export class Node implements ClusterNode {
         this.report('error', errorMessage(error));
       }
     }
-  }
-
-  async #enableFeatures(): Promise<void> {
-    try {
-      await this.#switchFormats();
-    } catch (error) {
-      this.report('warn', `the upgrade of the fleet cannot be completed at present: ${errorMessage(error)}`);
-    }
-    this.#enabling = null;
-  }
-
-  async #switchFormats(): Promise<void> {
-    const hasEnabled = await enableFeatures(this.database, this.fleet.name);
-    if ((await refuseEarlierCommands(this.database)) || hasEnabled) void this.announce();
   }
 
   #problems(): string[] {
@@ -393,10 +359,7 @@ export function initialNodeEntry(
     home,
     pid: process.pid,
     nats,
-    // Tells other nodes that this release supports partitions that are added after the fleet was created.
-    seesAddedPartitions: true,
-    hasMailbox: true,
-    features: FEATURES,
+    format: FORMAT,
     accepts: [],
     refuses: {},
   };

@@ -10,7 +10,6 @@
  * - users: erases end users' data
  */
 import { dirname } from 'node:path';
-import { SkeinError } from '../../../core/kernel/index.ts';
 import { formatPrometheus } from '../../../runtime/embedded/index.ts';
 import { requireInputContract } from '../engine/client/client.ts';
 import type { Flow } from '../engine/index.ts';
@@ -35,7 +34,6 @@ import { answerClient } from './answer-client.ts';
 import { connectCluster } from './client.ts';
 import { type NodeControl, startControl } from './control/start.ts';
 import { refuseEmbeddedFleet } from './embedded-fleet.ts';
-import { findUnsupportedAgent } from './feature-switch.ts';
 import { startHistory } from './history.ts';
 import { recordPath } from './node-record.ts';
 import { limitedMemoryOptions } from '../memory/fleet-memory.ts';
@@ -48,7 +46,6 @@ import type { Node } from './node.ts';
 import { nodeReadiness } from './readiness.ts';
 import { RestoreGuard } from './users/restore-guard.ts';
 import { type NodeRegions, startRegions } from './regions/start.ts';
-import { everyNodeSupports } from './roster.ts';
 import { encryptedFields } from './security/fields.ts';
 import type { NodePlugin } from './types.ts';
 import { startUpkeep } from './upkeep.ts';
@@ -125,7 +122,7 @@ interface ClientServices extends Pick<StartedFleet, 'answerToken' | 'directory'>
   readonly users: ReturnType<typeof startUsers>;
 }
 
-/** Joins the cluster with the labels of the fleet's agents. Leaves it again if an older node does not support one of them. */
+/** Joins the cluster with the labels of the fleet's agents. */
 async function joinWithAgents(
   { definition, report }: BackendContext,
   openOptions: NodeContext['openOptions'],
@@ -135,7 +132,7 @@ async function joinWithAgents(
   const agentLabels = await Promise.all(
     definition.agents.map(async (agent) => Object.entries((await agent.nodeLabels?.()) ?? {})),
   );
-  const node = await joinCluster({
+  return joinCluster({
     ...openOptions,
     labels: { ...Object.fromEntries(agentLabels.flat()), ...openOptions.labels },
     fleet: name,
@@ -143,16 +140,6 @@ async function joinWithAgents(
     onEvent: report,
     onFailed,
   });
-
-  const unsupported = findUnsupportedAgent(node.view, definition.agents);
-  if (unsupported !== null) {
-    await node.close();
-    throw new SkeinError(
-      'unsupported',
-      `${unsupported}, but the fleet ${name} still has a node with an earlier version of Skein: upgrade every node first, and then deploy this change`,
-    );
-  }
-  return node;
 }
 
 async function startNode(
@@ -210,9 +197,6 @@ async function startNode(
     schedules,
     directory,
     savePositions: partitions.savePositions,
-    hasOlderSources: () => !everyNodeSupports(node.view, 'source-positions'),
-    hasOlderKeys: () => !everyNodeSupports(node.view, 'work-ids'),
-    hasOlderSinks: () => !everyNodeSupports(node.view, 'refused-outputs'),
     monitorConnectors: (given) => void (monitor = given),
     isLeader: () => isLeader(context),
     async drain(timeoutMs) {

@@ -9,7 +9,6 @@ import { errorMessage } from '../../../core/kernel/index.ts';
 import type { HostCommands } from '../../../platform/host-commands.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import type { Database } from '../../../runtime/postgres/index.ts';
-import { adapters } from '../engine/execution/run-log.ts';
 import { describeHostRefusals } from './asker.ts';
 import { assignHosts } from './assignment.ts';
 import type { ClusterEvent, Labels } from './options.ts';
@@ -25,16 +24,12 @@ export const HANDOVER_MS = 25_000; // how long running handlers get when a host 
  * - `unowned`: the cap on either wait while no other node has taken the host.
  */
 const RETRY_LEASE_PERIODS = { failed: 1, refused: 60, unowned: 2 };
-const STANDBY = 'it uses the LLM adapters, and a node of Skein 0.4.0 or earlier could take over';
 
 export interface HolderOptions {
   readonly database: Database;
   readonly cipher: StoreCipher | null;
   readonly fleet: FleetSettings;
   readonly node: Pick<NodeInfo, 'name' | 'session' | 'labels'>;
-  readonly compressesJournal: () => boolean;
-  storesChats(): boolean;
-  readonly sharesLargeValues: () => boolean;
   hasLease(): boolean;
   emit(change: ClusterEvent['change'], level: ClusterEvent['level'], detail: string, host?: string): void;
   /** Called when a lease was released, or the set of hosts that this node accepts has changed. */
@@ -51,18 +46,13 @@ interface HostRejection {
 export class PartitionHolder {
   readonly #options: HolderOptions;
   readonly #leases: Leases;
-  readonly #tenancyOptions: Omit<TenancyOptions, 'hasLease'>;
+  readonly #tenancyOptions: TenancyOptions;
   readonly #hosts = new Map<string, LeasedHost>();
   readonly #tenancies = new Map<string, { readonly tenancy: Tenancy; readonly done: Promise<void>; isLeaving: boolean }>();
   readonly #refusals = new Map<string, HostRejection>();
   #unplaced = new Map<string, string>();
   #noTakeoverUntil = 0;
   #isLeaving = false;
-  #standbyCount = 0;
-  /** The working nodes of 0.4.0 or earlier. */
-  #earlierNodes: readonly NodeInfo[] = [];
-  /** The hosts in which this node may have stored turns that those nodes cannot read. */
-  readonly #upgraded = new Set<string>();
 
   constructor(options: HolderOptions) {
     const { database, fleet, node } = options;
@@ -72,8 +62,7 @@ export class PartitionHolder {
     this.#tenancyOptions = {
       database,
       cipher: options.cipher,
-      compressesJournal: options.compressesJournal,
-      sharesLargeValues: options.sharesLargeValues,
+      hasLease: () => options.hasLease(),
       fleet: fleet.name,
       leases: this.#leases,
       inTurn(task) {
@@ -94,7 +83,7 @@ export class PartitionHolder {
   get offer(): Pick<NodeInfo, 'accepts' | 'refuses'> {
     const reasons = [...this.#hosts.values()].map(({ name, labels = {} }) => {
       const refusal = this.#refusals.get(name);
-      const problem = this.#isOnStandby(name) ? STANDBY : refusal && errorMessage(refusal.error);
+      const problem = refusal && errorMessage(refusal.error);
       return [name, missingLabels(labels, this.#options.node.labels) ?? problem] as const;
     });
     return {
@@ -139,15 +128,12 @@ export class PartitionHolder {
     const { node, fleet } = this.#options;
     // After a database outage every lease has expired. Give the other nodes time to renew theirs before taking their hosts.
     if (wasCutOff) this.#noTakeoverUntil = performance.now() + fleet.leaseMs / 2;
-    this.#updateStandby(roster);
     const assignment = assignHosts(roster.nodes, roster.owners);
     for (const { host, node: owner } of roster.owners) {
       const held = this.#tenancies.get(host);
       const session = roster.sessions.get(host);
       const isLeasedHere = session === node.session;
-      const assignee = assignment.get(host);
-      const wouldDowngrade = this.#upgraded.has(host) && this.#earlierNodes.some(({ name }) => name === assignee);
-      const isAssignedHere = assignee === node.name || (isLeasedHere && wouldDowngrade);
+      const isAssignedHere = assignment.get(host) === node.name;
       if (held !== undefined) {
         // The roster was read before this host was acquired, so it says nothing about the current lease.
         if (held.tenancy.acquiredAt > roster.askedAt) continue;
@@ -157,7 +143,7 @@ export class PartitionHolder {
           held.isLeaving = true;
           held.tenancy.drain(HANDOVER_MS);
         }
-      } else if (isAssignedHere && !this.#isLeaving && !this.#isOnStandby(host) && !this.#refusals.has(host)) {
+      } else if (isAssignedHere && !this.#isLeaving && !this.#refusals.has(host)) {
         // A released lease is free at once. An expired lease, which still names a session, is free only after `#noTakeoverUntil`.
         const isFree = owner === null && (session === undefined || performance.now() >= this.#noTakeoverUntil);
         if (isLeasedHere || isFree) this.#acquire(host);
@@ -188,30 +174,8 @@ export class PartitionHolder {
     return all.reduce((sum, { tenancy }) => sum + tenancy.unfinished, 0);
   }
 
-  /** An earlier node would fail the turns that this one stores, so it keeps every host that could move to it. */
-  #isOnStandby(host: string): boolean {
-    if (!adapters.isLoaded || this.#options.storesChats() || this.#upgraded.has(host)) return false;
-    const labels = this.#hosts.get(host)?.labels ?? {};
-    const couldHold = (node: NodeInfo): boolean =>
-      node.accepts.includes(host) || (Object.hasOwn(node.refuses, host) && missingLabels(labels, node.labels) === undefined);
-    return Object.keys(labels).length === 0 || this.#earlierNodes.some(couldHold);
-  }
-
-  #updateStandby({ nodes, announced }: Roster): void {
-    for (const host of this.open) if (adapters.isLoaded && !this.#isOnStandby(host)) this.#upgraded.add(host);
-    this.#earlierNodes = nodes.filter(({ name, state }) => state === 'up' && !announced.get(name)?.includes('stored-chats'));
-
-    const hosts = [...this.#hosts.keys()].filter((host) => this.#isOnStandby(host));
-    if (hosts.length === this.#standbyCount) return;
-    this.#standbyCount = hosts.length;
-    if (hosts.length > 0) this.#options.emit('notice', 'info', `this node does not take ${hosts.join(', ')} yet: ${STANDBY}`);
-    this.#options.onChange();
-  }
-
   #acquire(host: string): void {
-    // A handler that imports an adapter ends the tenancy before its next operation.
-    const hasLease = (): boolean => this.#options.hasLease() && !this.#isOnStandby(host);
-    const tenancy = new Tenancy(this.#hosts.get(host)!, { ...this.#tenancyOptions, hasLease });
+    const tenancy = new Tenancy(this.#hosts.get(host)!, this.#tenancyOptions);
     const done = tenancy.ended.then(async (ending) => {
       this.#recordEnding(host, ending);
       // Release the lease, unless this node never got it (`missed`) or lost it unintentionally (`lost`). A lost lease is left in

@@ -66,7 +66,7 @@ export class RollbackWatch {
     return { server, renewedAt: Math.max(Date.now(), this.#renewedAt + 1) };
   }
 
-  /** Whether a partition may answer a node that trusts `server`. Clients and nodes of earlier releases name none. */
+  /** Whether a partition may answer a node that trusts `server`. Clients name none. */
   mayAnswer(server: string = this.#node.database.server): boolean {
     return this.#state === 'trusting' && server === this.#node.database.server;
   }

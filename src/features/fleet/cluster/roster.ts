@@ -3,55 +3,11 @@
  * (partition). A session id identifies one process lifetime of a node. All times come from the database's clock, so expiry never
  * depends on a node's.
  */
-import { HISTORY_VERSIONS, type Queryable } from '../../../runtime/postgres/index.ts';
+import { ANNOUNCEMENT, inferFormat } from '../../../migrations/features/fleet/cluster/features.ts';
+import type { Queryable } from '../../../runtime/postgres/index.ts';
 import type { ClusterView, FleetSettings, HostLease, NodeInfo } from './types.ts';
 
 const DEAD_NODE_RETENTION = "interval '1 hour'";
-
-/**
- * What a node of this release announces:
- * - `user-addresses`: idempotency keys and chosen ids per end user.
- * - `encrypted-history`: ledger entries that were encrypted after they were written.
- * - `memory-metadata`: the field `metadata` in a stored request of `ctx.learn`.
- * - `subtree-roots`: pruned ledger entries whose hashes are collapsed.
- * - `expiry`: the requests that delete idle states and old entries of the user index.
- * - `compressed-journal`: journal rows in the formats of `journal-compression.ts`. It also waits for `refuseEarlierCommands`.
- * - `large-values`: records and journal rows that refer to the table `large_value`. It waits likewise.
- * - `cold-letters`: the progress of dead letters in the table `retained-cold`.
- * - `shared-values`: step results that refer to a large value of an earlier step.
- * - `source-positions`: sources continue at the position that the fleet stores, not at the broker's.
- * - `refused-outputs`: messages of the agent `skein-sink`, and Kafka's own partitioner for new sinks.
- * - `shard-instances`: the table `instances`, permits that name an instance, and the messages of scalers.
- * - `work-ids`: messages with a work id, whose steps would get other idempotency keys on an earlier node.
- * - `people`: the questions of a `person`, whose answers an earlier node would accept as a signal from any operator.
- * - `stored-chats`: the threads of chats, whose turns an earlier node would expire, and decisions that are stored by tool call.
- * - `tool-keys`: tool calls whose idempotency keys derive from their input, which an earlier node would retry with other keys.
- * - `stored-schedules`: schedules that are set at run time, which would not tick in the partitions of an earlier node.
- * - `key-claims`: transfers that claim the idempotency key of an emitted message, which an earlier node would never answer.
- * - `weighted-recall`: confidences in the stored result of a recall, where an earlier node expects only ids.
- */
-export const FEATURES = [
-  'user-addresses',
-  'encrypted-history',
-  'memory-metadata',
-  'subtree-roots',
-  'expiry',
-  'compressed-journal',
-  'large-values',
-  'cold-letters',
-  'shared-values',
-  'source-positions',
-  'refused-outputs',
-  'current-values',
-  'shard-instances',
-  'work-ids',
-  'people',
-  'stored-chats',
-  'tool-keys',
-  'stored-schedules',
-  'key-claims',
-  'weighted-recall',
-] as const;
 
 /** The fields of its row that a node writes itself. */
 export type NodeEntry = Omit<NodeInfo, 'startedAt' | 'expiresAt'>;
@@ -59,8 +15,6 @@ export type NodeEntry = Omit<NodeInfo, 'startedAt' | 'expiresAt'>;
 export interface Roster extends ClusterView {
   /** By host, the session that has its lease. Expired leases are included, released ones are not. */
   readonly sessions: ReadonlyMap<string, string>;
-  /** By node, the features that it supports, including those that are not enabled yet. */
-  readonly announced: ReadonlyMap<string, NodeInfo['features']>;
   /** The `performance.now()` just before the roster was read. */
   readonly askedAt: number;
   /** A lower bound on how far this machine's clock is ahead of the database's. Negative if it is behind. */
@@ -73,22 +27,19 @@ export interface Roster extends ClusterView {
  */
 export type PreviousOwnerState = Pick<HostLease, 'wasAbandoned' | 'wasIsolating'>;
 
+type StoredEntry = Omit<NodeEntry, 'format'> & { readonly format?: number };
+
 interface RosterRow {
   readonly now: number;
-  readonly enabled: readonly string[] | null;
-  readonly historyVersion: number;
-  readonly nodes: readonly { name: string; session: string; started: number; expires: number; info: NodeEntry }[] | null;
+  readonly nodes: readonly { name: string; session: string; started: number; expires: number; info: StoredEntry }[] | null;
   readonly leases: readonly { host: string; session: string | null }[] | null;
 }
 
 export async function readRoster(database: Queryable, fleet: string): Promise<Roster> {
   const askedAt = performance.now();
   const before = Date.now();
-  // `to_jsonb` also works in a database that no node of this release has migrated, which lacks the column `features`.
   const [row] = (await database.query<RosterRow>(
     `SELECT ${epochMillisSql('clock_timestamp()')} AS now,
-       (SELECT to_jsonb(f) -> 'features' FROM skein.cluster_fleet f WHERE name = $1) AS enabled,
-       coalesce((SELECT version FROM skein.schema_version WHERE component = 'history'), 0) AS "historyVersion",
        (SELECT json_agg(n ORDER BY name COLLATE "C") FROM (
           SELECT name, session, ${epochMillisSql('started_at')} AS started, ${epochMillisSql('expires_at')} AS expires, info
           FROM skein.cluster_node WHERE fleet = $1) n) AS nodes,
@@ -97,11 +48,9 @@ export async function readRoster(database: Queryable, fleet: string): Promise<Ro
     [fleet],
   )) as [RosterRow];
   const { now } = row;
-  const enabled = (row.enabled ?? []).filter((feature) => row.historyVersion >= (HISTORY_VERSIONS.get(feature) ?? 0));
   const nodes = (row.nodes ?? []).map(({ name, session, started, expires, info }): NodeInfo => {
-    const features = info.features?.filter((feature) => enabled.includes(feature));
     const state = expires > now ? info.state : 'dead';
-    return { ...info, ...(features && { features }), name, session, state, startedAt: started, expiresAt: expires };
+    return { ...info, format: info.format ?? inferFormat(info), name, session, state, startedAt: started, expiresAt: expires };
   });
   const live = new Map(nodes.filter(isLive).map(({ session, name }) => [session, name]));
   const leases = row.leases ?? [];
@@ -110,7 +59,6 @@ export async function readRoster(database: Queryable, fleet: string): Promise<Ro
     nodes,
     owners: leases.map(({ host, session }) => ({ host, node: live.get(session ?? '') ?? null })),
     sessions: new Map(leases.flatMap(({ host, session }) => (session === null ? [] : [[host, session] as const]))),
-    announced: new Map(row.nodes?.map(({ name, info }) => [name, info.features])),
     askedAt,
     skewMs: Math.max(0, before - now) + Math.min(0, Date.now() - now),
   };
@@ -118,14 +66,6 @@ export async function readRoster(database: Queryable, fleet: string): Promise<Ro
 
 export function isLive({ state }: NodeInfo): boolean {
   return state !== 'dead';
-}
-
-/**
- * Whether a format that older releases would misread may be written. During a rolling upgrade it may not. Once this is true, no
- * node without the feature can join again (see `feature-switch.ts`). It is false if `nodes` is empty.
- */
-export function everyNodeSupports({ nodes }: Pick<ClusterView, 'nodes'>, feature: (typeof FEATURES)[number]): boolean {
-  return nodes.some((node) => node.features?.includes(feature) === true);
 }
 
 /** Adds the node or renews its lease. Returns false if another live node has its name. */
@@ -139,7 +79,7 @@ export async function writeNode(
      ON CONFLICT (fleet, name) DO UPDATE SET session = $3, expires_at = excluded.expires_at, info = excluded.info,
        started_at = CASE WHEN n.session = $3 THEN n.started_at ELSE excluded.started_at END
      WHERE n.session = $3 OR n.expires_at <= clock_timestamp() RETURNING 1`,
-    [fleet.name, name, session, fleet.leaseMs, JSON.stringify(info)],
+    [fleet.name, name, session, fleet.leaseMs, JSON.stringify({ ...ANNOUNCEMENT, ...info })],
   );
   return written.length === 1;
 }

@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { InvalidOptionError, SkeinError } from '../../../core/kernel/index.ts';
 import type { Database, Queryable } from '../../../runtime/postgres/index.ts';
-import { migrateFeatures } from './feature-switch.ts';
+import { migrateFormat } from './format.ts';
 import { migrateCluster } from './tables.ts';
 import type { FleetSettings } from './types.ts';
 
@@ -24,7 +24,7 @@ export interface WantedSettings {
  */
 export async function ensureFleetSettings(database: Database, name: string, wanted: WantedSettings = {}): Promise<FleetSettings> {
   await migrateCluster(database);
-  await migrateFeatures(database);
+  await migrateFormat(database);
   return database.transaction(async (transaction) => {
     // The update changes nothing; it locks and returns the row that exists.
     const [stored] = (await transaction.query<FleetSettings>(

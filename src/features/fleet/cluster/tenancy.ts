@@ -28,8 +28,6 @@ export interface TenancyOptions {
   readonly cipher: StoreCipher | null;
   readonly fleet: string;
   readonly leases: Leases;
-  readonly compressesJournal: () => boolean;
-  readonly sharesLargeValues: () => boolean;
   hasLease(): boolean;
   /**
    * Runs `task` under a mutex that all tenancies of this node share. It keeps the node from running two handlers that are
@@ -131,8 +129,6 @@ export class Tenancy {
         ...postgresBackend({
           database,
           cipher: options.cipher,
-          compressesJournal: options.compressesJournal,
-          sharesLargeValues: options.sharesLargeValues,
           owner: fleet,
           lost,
           mayOpen: async (transaction) => !lost.aborted && leases.isHeld(transaction, name),

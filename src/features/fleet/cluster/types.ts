@@ -49,16 +49,9 @@ export interface NodeInfo {
   readonly nats: 'none' | 'up' | 'down';
   /** Present while it runs a sector coordinator, the part of the mesh that manages the node's members. */
   readonly isSector?: true;
-  /** Present if it answers requests through PostgreSQL. Absent on a node of Skein 0.6.0. */
-  readonly hasMailbox?: true;
-  /** Whether it supports partitions that were added after the fleet was created. Absent on a node of Skein 0.2.0. */
-  readonly seesAddedPartitions?: true;
-  /**
-   * The formats that it supports and older releases would misread. A node announces all of them, and `readRoster` returns those
-   * that are enabled for the fleet. Absent on a node of Skein 0.3.0.
-   */
-  readonly features?: readonly string[];
-  /** The run of PostgreSQL on which it has found all of its commits. Absent on a node of Skein 0.5.0, like `renewedAt`. */
+  /** The format of its release's data and messages (see `format.ts`). */
+  readonly format: number;
+  /** The run of PostgreSQL on which it has found all of its commits. Absent until its first renewal, like `renewedAt`. */
   readonly server?: string;
   /** When it last renewed its lease, on its own clock. It grows with every renewal. */
   readonly renewedAt?: number;

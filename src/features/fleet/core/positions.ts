@@ -19,9 +19,9 @@ export type SourcePosition = {
   readonly next: number;
   /** The latest timestamp of the records that were read, in milliseconds. */
   readonly time: number;
-  /** Whether a node of Skein 0.3.0 may have read on from here. Such a node does not update this position. */
+  /** False in every position that a source saves. Only `migrations/` reads it. */
   readonly isShared: boolean;
-  /** The offset from which the fleet has kept this position. Absent while it is shared or pending. */
+  /** The offset from which the fleet has kept this position. Absent while it is pending. */
   readonly start?: SourceStart;
   /** The source starts at `time`, and has yet to ask the broker for that offset. */
   readonly isPending?: true;
@@ -29,7 +29,7 @@ export type SourcePosition = {
   readonly isRecreated?: true;
 };
 
-/** `isInherited` means that the source took the offset over from another reader, such as Skein 0.3.0. */
+/** `isInherited` means that the source took the offset over from another reader. */
 export type SourceStart = { readonly offset: number; readonly isInherited: boolean };
 
 export interface PositionChange {

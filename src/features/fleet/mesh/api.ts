@@ -3,7 +3,7 @@
  * It validates the arguments and turns calls into requests.
  */
 import { randomUUID } from 'node:crypto';
-import { checkArgument, checkOptions, is, SkeinError } from '../../../core/kernel/index.ts';
+import { checkArgument, checkOptions, is } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { anAction } from '../engine/definition/member-rules.ts';
 import { acceptPayload } from '../engine/storage/payloads.ts';
@@ -52,13 +52,7 @@ export function meshFromTransport(
     const request = { ...serialized, ...phase, id, action, quorum, payload: acceptPayload(payload, action, contract) };
     signal?.throwIfAborted();
     try {
-      const asked = { do: 'act', request, local, trace: activeTrace(), from } as const;
-      const sending = send({ op: 'mesh-2', ...asked }, signal).catch((error: unknown) => {
-        const isEarlierRelease = error instanceof SkeinError && error.code === 'unsupported';
-        const needsThisRelease = request.requireAll === true || request.keep !== undefined || request.except !== undefined;
-        if (!isEarlierRelease || needsThisRelease) throw error;
-        return send({ op: 'mesh', ...asked }, signal);
-      });
+      const sending = send({ op: 'mesh-2', do: 'act', request, local, trace: activeTrace(), from }, signal);
       return (await unlessAborted(sending, signal)) as ActResult;
     } catch (error) {
       if (signal?.aborted === true) await send({ op: 'mesh', do: 'cancel', id }, AbortSignal.timeout(CANCEL_MS)).catch(() => {});

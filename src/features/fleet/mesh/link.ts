@@ -22,8 +22,6 @@ export interface MeshLink {
     enrolled(selection: EnrolledSelection): readonly string[];
     refreshEnrolled(): Promise<void>;
   }): Promise<void>;
-  /** False while the fleet has a node of version 0.4.0 or earlier. */
-  isUpgraded(): boolean;
   /** Call it only from a handler, or after `start`. */
   values(): ValueStore;
   /** Waits until the other nodes have read the current values. One that does not answer reads them at its next lease renewal. */

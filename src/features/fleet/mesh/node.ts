@@ -158,7 +158,7 @@ export class MeshNode implements Sector {
       holderOf: (name) => this.#hosts.get(this.#coordinator.hostOf(name) ?? '')?.holder,
       findConnected: async (members) => (await this.#survey({ members })).members.map(({ name }) => name),
     });
-    this.functions = new FunctionMembers(this, link, this.#remoteMembers);
+    this.functions = new FunctionMembers(this, this.#remoteMembers);
     registry.onChange((_names, keys) => {
       if (keys.some(isTokenId)) for (const connection of this.#connections) connection.endIfTokenRevoked();
     });
@@ -296,10 +296,9 @@ export class MeshNode implements Sector {
     return [...handling, ...others].map(withKey).toSorted(byName);
   }
 
-  /** Lists only the members by which a cascade plans its phases, or all if a node could not select a phase's members itself. */
+  /** Lists only the members by which a cascade plans its phases. */
   async outline(action: string, labels: protocol.MemberScope['labels'] = {}): Promise<CascadeListing> {
     const { link } = this.#options;
-    if (link?.isUpgraded() === false) return this.members(action);
     const { members } = await this.#survey({ action, labels }, { outline: true });
     return { outline: members.flatMap((info) => publicMembers(info, link !== undefined)).toSorted(byName) };
   }
@@ -428,7 +427,6 @@ export class MeshNode implements Sector {
     };
     // A member that is away belongs to no node.
     if (request.isDelivery === true || (local && link !== undefined)) return conduct(expanded);
-    if (link?.isUpgraded() === false) return this.enrolment.actAmongEarlierNodes(expanded, scope, conduct);
     if (keep && (await this.storeParts(id, {})).begin === undefined) await this.#values.propose(request, scope);
     const result = await conduct({ ...expanded, scope });
     // The outcome is stored, so a later reading settles the value if this one fails.

@@ -1,12 +1,5 @@
 /** The requests to a fleet's mesh service, and the rules for their options. */
-import {
-  InvalidOptionError,
-  is,
-  type OptionRule,
-  type OptionRules,
-  SkeinError,
-  TIMER_MS_MAX,
-} from '../../../core/kernel/index.ts';
+import { InvalidOptionError, is, type OptionRule, type OptionRules, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
 import type { TraceContext } from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { ActRequest, EnrolledSelection, MemberScope } from '../../mesh/core/index.ts';
@@ -15,10 +8,7 @@ import type { ChoosingGather } from './gather/gather-method.ts';
 import { anyLabels } from './members/member-lines.ts';
 import type { ActOptions, ActResult, CascadeOptions } from './types.ts';
 
-/**
- * A request to the mesh service. Each is safe to repeat. Version 0.4.0 ignores the fields that it does not know, so a request that
- * depends on one has the `op` `mesh-2`, which that version refuses.
- */
+/** A request to the mesh service. Each is safe to repeat. Both values of `op` mean the same. */
 export type MeshRequest = { readonly op: 'mesh' | 'mesh-2' } & (
   | {
       readonly do: 'act';
@@ -30,7 +20,7 @@ export type MeshRequest = { readonly op: 'mesh' | 'mesh-2' } & (
   | { readonly do: 'history' }
   | { readonly do: 'begun'; readonly id: string }
   | { readonly do: 'cancel'; readonly id: string }
-  // `action` asks only for what a cascade of that action needs. An earlier release ignores it.
+  // `action` asks only for what a cascade of that action needs.
   | { readonly do: 'members'; readonly action?: string; readonly outline?: MemberScope }
   | { readonly do: 'public-key' }
   | { readonly do: 'register'; readonly name: string; readonly url: string }
@@ -89,18 +79,13 @@ export function checkCombination(method: string, { requireAll, keep, quorum = 1,
   }
 }
 
-/** Asks the fleet for a result's field `away`, which version 0.4.0 cannot give. */
+/** Asks the fleet for a result's field `away`. */
 export async function findAway(
   send: VerbTransport['send'],
   selection: EnrolledSelection,
   signal: AbortSignal | undefined,
-): Promise<Pick<ActResult, 'away'>> {
-  try {
-    return { away: (await send({ op: 'mesh-2', do: 'away', selection }, signal)) as readonly string[] };
-  } catch (error) {
-    if (error instanceof SkeinError && error.code === 'unsupported') return {};
-    throw error;
-  }
+): Promise<Required<Pick<ActResult, 'away'>>> {
+  return { away: (await send({ op: 'mesh-2', do: 'away', selection }, signal)) as readonly string[] };
 }
 
 export function pickScope({

@@ -69,8 +69,8 @@ export interface MeshBroadcastResult {
   readonly unsupported: readonly string[];
   /** The selected members that take broadcasts, but are quarantined, behind a circuit breaker, or have just left. */
   readonly unavailable: readonly string[];
-  /** The selected enrolled members that were not connected. Version 0.4.0 omits it. */
-  readonly away?: readonly string[];
+  /** The selected enrolled members that were not connected. */
+  readonly away: readonly string[];
   /** The milliseconds that it took. */
   readonly durationMs: number;
 }
@@ -99,8 +99,8 @@ export interface MeshAskResult {
   readonly failures: readonly MemberFailure[];
   /** The members that had not answered when it ended. */
   readonly unanswered: readonly string[];
-  /** The selected enrolled members that were not connected. Version 0.4.0 omits it. */
-  readonly away?: readonly string[];
+  /** The selected enrolled members that were not connected. */
+  readonly away: readonly string[];
   /** The milliseconds that it took. */
   readonly durationMs: number;
 }

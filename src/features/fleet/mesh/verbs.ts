@@ -81,7 +81,7 @@ export async function ask({ gather }: VerbTransport, text: string, given: MeshAs
   const groups = [...Map.groupBy(result.answers, ({ value }) => canonicalJson(value as Json)).values()]
     .map((equal) => ({ value: equal[0]!.value, members: equal.map(({ member }) => member).toSorted() }))
     .toSorted((a, b) => b.members.length - a.members.length || byName({ name: a.members[0]! }, { name: b.members[0]! }));
-  const { id, reached, invited, answers, failures, unanswered, away, durationMs } = result;
+  const { id, reached, invited, answers, failures, unanswered, away = [], durationMs } = result;
   return {
     id,
     reached,
@@ -90,7 +90,7 @@ export async function ask({ gather }: VerbTransport, text: string, given: MeshAs
     groups,
     failures: failures.map(toFailure),
     unanswered,
-    ...(away && { away }),
+    away,
     durationMs,
   };
 }

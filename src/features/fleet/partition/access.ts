@@ -13,7 +13,6 @@ import { approvalId, type Layout, hashToPartition } from '../engine/core/index.t
 import type { MessageAccess, MessagePart } from '../engine/client/message-access.ts';
 import { idStem } from '../engine/client/reused-ids.ts';
 import { deriveMessageId } from '../engine/client/send-options.ts';
-import { notUpgraded } from '../engine/client/user-addresses.ts';
 import { remoteAccess } from '../client/remote-access.ts';
 import type { PartitionLink } from './link.ts';
 import { partitionOfInput } from './sender.ts';
@@ -21,12 +20,7 @@ import { joinSlices, type ListedThread, sliceAnswer } from '../engine/storage/th
 
 export type ClusterAccess = MessageAccess & Pick<IdLookup, 'byName'>;
 
-export function clusterAccess(
-  link: PartitionLink,
-  layout: Layout,
-  hasUsers: boolean,
-  hasUserAddresses: () => boolean,
-): ClusterAccess {
+export function clusterAccess(link: PartitionLink, layout: Layout, hasUsers: boolean): ClusterAccess {
   const opened: MessageAccess[] = [];
   // A stream read waits for as long as a partition has no owner. Other requests time out.
   const partitionAccess = (partition: number): MessageAccess =>
@@ -90,7 +84,6 @@ export function clusterAccess(
 
   return {
     async parts(id, user) {
-      if (user !== undefined && !hasUserAddresses()) throw notUpgraded('messages cannot be looked up by user yet');
       const parts = isId(id) ? await byId(id, user) : [];
       return parts.length > 0 ? parts : findByChosenId(ids, id, user);
     },

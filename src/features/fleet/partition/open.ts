@@ -52,7 +52,7 @@ export function toFlowPlan({ options }: ComposedFleet): FlowPlan {
 }
 
 export async function openPartition(setup: OpenPartitionOptions): Promise<OpenPartition> {
-  const { fleet, number, layout, link, onEvent, budgets, hasKeyClaims, previousHolder } = setup;
+  const { fleet, number, layout, link, onEvent, budgets, previousHolder } = setup;
   const name = partitionHost(fleet, number);
   const stopping = new AbortController();
   const ended = new AbortController();
@@ -84,7 +84,7 @@ export async function openPartition(setup: OpenPartitionOptions): Promise<OpenPa
     {
       ...internals,
       ...setup.internals,
-      partition: { number, layout, limits, budgets, hasKeyClaims, previousHolder },
+      partition: { number, layout, limits, budgets, previousHolder },
       commands: (say) => ({
         ...setup.internals.commands?.(say),
         partition: async (request) => (await server.promise).answer(request),

@@ -37,7 +37,6 @@ import { acceptPayload } from '../engine/storage/payloads.ts';
 import { newId, resultWithin } from '../engine/client/real-time.ts';
 import { aMessageId, deriveMessageId, calledId, warnOfConflict } from '../engine/client/send-options.ts';
 import { openSigner } from '../engine/approvals/signer.ts';
-import { notUpgraded } from '../engine/client/user-addresses.ts';
 import { encodeValue } from '../engine/storage/values.ts';
 import { askFlow } from '../engine/ask.ts';
 import { unlessAborted } from '../client/abort.ts';
@@ -65,7 +64,6 @@ export interface RouterOptions {
   /** Once it is aborted, no more inputs are accepted. */
   readonly stopping: AbortSignal;
   /** Whether every node supports keys and ids per user. */
-  readonly hasUserAddresses: () => boolean;
 }
 
 export class FleetRouter {
@@ -88,14 +86,12 @@ export class FleetRouter {
   /** For the messages that must not wait behind inputs at a full queue. */
   readonly #prioritySender: Sender;
   readonly #layout: Layout;
-  readonly #hasUserAddresses: () => boolean;
   readonly #pollers: ResultPoller[] = [];
   /** By message id, so that the next signal does not overtake it. */
   readonly #lastSignalInFlight = new Map<string, Promise<boolean>>();
 
-  constructor({ link, layout, plan, claim, stopping, home, hasUserAddresses }: RouterOptions) {
-    this.access = clusterAccess(link, layout, namesUsers(plan), hasUserAddresses);
-    this.#hasUserAddresses = hasUserAddresses;
+  constructor({ link, layout, plan, claim, stopping, home }: RouterOptions) {
+    this.access = clusterAccess(link, layout, namesUsers(plan));
     this.#link = link;
     this.#stopping = stopping;
     this.#inputContracts = inputContracts(plan);
@@ -162,9 +158,6 @@ export class FleetRouter {
     this.#link.closed.throwIfAborted();
     if (this.#stopping.aborted) throw new ClosedError('the node is stopping and accepts no more inputs');
     const [, input] = acceptInput(this.#inputContracts, given, data, options, newId());
-    if (typeof options === 'object' && options.isUserFixed === true && !this.#hasUserAddresses()) {
-      throw notUpgraded('forUser cannot send yet');
-    }
     const contract = requireInputContract(this.#inputContracts, input.type);
     const sender = contract.wrapsOutput === true ? this.#prioritySender : this.#sender;
     const receipt = await sender.send(contract, isCall ? { ...input, isCall } : input);
@@ -176,7 +169,7 @@ export class FleetRouter {
   async #withResolvedId<T>(method: string, given: string, use: (id: string) => Promise<T>, signallingUser?: string): Promise<T> {
     checkArgument(method, 'id', given, aMessageId);
     const resolve = async (name: string): Promise<string | null> => {
-      const id = await findRecipient(this.access, this.access, name, this.#hasUserAddresses() ? signallingUser : undefined);
+      const id = await findRecipient(this.access, this.access, name, signallingUser);
       return id === name ? null : id;
     };
     return isId(given) ? withMessageId(given, resolve, use) : use((await resolve(given)) ?? deriveMessageId(given));
@@ -258,8 +251,7 @@ export class FleetRouter {
     for (const partition of [home, ...this.#link.all.filter((other) => other !== home)]) {
       const ask = <Op extends keyof PartitionRequests>(asked: PartitionRequest<Op>) =>
         partition === home ? this.#link.requestUntilAnswered(partition, asked) : this.#link.request(partition, asked);
-      // oxlint-disable-next-line typescript/no-unnecessary-boolean-literal-compare -- an older node does not know the query
-      if (isCrossRegionSignal && (await askFlow(partitionActors(ask), { ask: 'takes-signal', id })) === false) continue;
+      if (isCrossRegionSignal && !(await askFlow(partitionActors(ask), { ask: 'takes-signal', id }))) continue;
       if (await ask(request)) return true;
     }
     return false;
@@ -282,10 +274,6 @@ export class FleetRouter {
   async #deadLetters(after: string | undefined): Promise<host.DeadLetter[]> {
     checkArgument('deadLetters', 'after', after, is.optional(is.text));
     const letters = (await this.#askAllPartitions({ op: 'dead-letters', after })).flat();
-    // A node of an earlier release ignores `after`.
-    if (after !== undefined && letters.some(({ key }) => compareKeys(key, after) <= 0)) {
-      throw notUpgraded('dead letters cannot be read in pages yet');
-    }
     return letters.toSorted((a, b) => compareKeys(a.key, b.key)).slice(0, LETTERS_PAGE);
   }
 

@@ -13,7 +13,6 @@ import type { PartitionOptions, RateLimit } from '../engine/core/index.ts';
 import type { Flow } from '../engine/index.ts';
 import type { HostInternals } from '../engine/open.ts';
 import { recordPath } from '../cluster/node-record.ts';
-import { everyNodeSupports } from '../cluster/roster.ts';
 import type { ClusterLink, ClusterNode, HeldHost, HostLease, LeasedHost } from '../cluster/types.ts';
 import type { PositionChange } from '../core/index.ts';
 import { clusterFlags } from '../flags/cluster-store.ts';
@@ -150,9 +149,7 @@ export async function startPartitions(
       warn: (detail) => process.emitWarning(`the fleet ${fleet}: ${detail}`, 'SkeinWarning'),
       partition,
     });
-  const hasUserAddresses = (): boolean => everyNodeSupports(node.view, 'user-addresses');
   const router = new FleetRouter({
-    hasUserAddresses,
     link,
     layout,
     plan: toFlowPlan(compose(stopping)),
@@ -197,7 +194,6 @@ export async function startPartitions(
       compose: (until) => compose(until, own, number),
       onEvent,
       budgets,
-      hasKeyClaims: () => everyNodeSupports(node.view, 'key-claims'),
       // Tells the flow how the partition's previous owner ended:
       // - `survived`: it did not crash.
       // - `died`: it crashed.
@@ -208,9 +204,6 @@ export async function startPartitions(
         ...(number === 0 ? services.ofFirst : {}),
         backend: lease.backend,
         cluster: {
-          hasUserAddresses,
-          hasWorkIds: () => everyNodeSupports(node.view, 'work-ids'),
-          hasToolKeys: () => everyNodeSupports(node.view, 'tool-keys'),
           parts: (id, user) => router.access.parts(id, user),
           threads: (...args) => router.access.threads(...args),
           byName: (...args) => router.access.byName(...args),
@@ -218,8 +211,6 @@ export async function startPartitions(
         telemetry: metrics,
         confirmReservation: budgets?.confirm,
         isHeld: () => lease.isHeld(),
-        mayOffload: () => everyNodeSupports(node.view, 'cold-letters'),
-        mayShareValues: () => everyNodeSupports(node.view, 'shared-values'),
         isolate: (run) => lease.isolate(run),
       },
     });
@@ -263,7 +254,6 @@ export async function startPartitions(
         const pages = await Promise.all(layout.common.map((number) => link.request(number, { ...query, op: 'schedules' })));
         return mergePages(pages, query.limit);
       },
-      isSupported: () => everyNodeSupports(node.view, 'stored-schedules'),
     },
     savePositions: (change) => link.request(0, { op: 'positions', change }),
     users: () =>

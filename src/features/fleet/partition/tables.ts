@@ -6,11 +6,10 @@
  * - offers: the contracts for which other fleets may call each fleet
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { InvalidOptionError, sha256Hex } from '../../../core/kernel/index.ts';
+import { sha256Hex } from '../../../core/kernel/index.ts';
 import { hostId } from '../../../platform/host-address.ts';
 import { type Database, retryDuringOutage, migrate } from '../../../runtime/postgres/index.ts';
 import { burstSize, type Layout, type RateLimit } from '../engine/core/index.ts';
-import { isLive, readRoster } from '../cluster/roster.ts';
 import type { Labels } from '../cluster/options.ts';
 import { partitionHost } from '../names.ts';
 import type { FleetDefinition } from '../types.ts';
@@ -98,13 +97,6 @@ export class FleetTables {
       const stored = (await select('fleet_partition')).map(({ placement }) => placement);
       const added = stored.length > 0 ? addedPartitions(plans, stored, count, labels) : [];
       const placements = stored.length > 0 ? [...stored, ...added] : dividePartitions(fleet, plans, count);
-      const nodes = added.length === 0 ? [] : (await readRoster(transaction, fleet)).nodes;
-      const old = nodes.find((node) => isLive(node) && node.seesAddedPartitions !== true);
-      if (old !== undefined) {
-        throw new InvalidOptionError(
-          `a new placement adds partitions to the fleet ${fleet}, which the version of Skein on the node ${old.name} cannot reach: upgrade every node first`,
-        );
-      }
       const before = new Map((await select<{ agent: string }>('fleet_agent')).map(({ agent, placement }) => [agent, placement]));
       const layout = buildLayout(fleet, plans, placements, before);
       const partitions = placements.map((placement, number) => {

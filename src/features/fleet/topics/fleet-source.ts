@@ -1,5 +1,6 @@
 /** Reads the outputs of another fleet. That fleet's subscription cursor follows the position that this fleet stores. */
 import { InvalidOptionError, sha256Hex } from '../../../core/kernel/index.ts';
+import { mayHaveReadFurther } from '../../../migrations/features/fleet/topics/positions.ts';
 import type { FlowStatus } from '../engine/core/index.ts';
 import type { FlowOutput } from '../engine/index.ts';
 import { connectInHome } from '../client/connection.ts';
@@ -10,7 +11,7 @@ import { describeInheritedGap, reportSkipToLatest } from './start-mark.ts';
 import type { FleetTopic, TopicRecord } from './types.ts';
 
 const CONNECT_MS = 2_000;
-/** The mark (see `start-mark.ts`) is a second cursor, which every release can store. It lies above every output's number. */
+/** The mark (see `start-mark.ts`) is a second cursor. It lies above every output's number. */
 const MARK_BASE = 10 ** 12;
 
 export async function readFleet({ fleet, contract, from }: FleetTopic, session: SourceSession): Promise<void> {
@@ -40,8 +41,8 @@ export async function readFleet({ fleet, contract, from }: FleetTopic, session: 
   // The cursor moves before the position does, so it is behind only if the other fleet has lost its recent data.
   const wasReset = stored !== undefined && cursor + 1 < stored.next;
   if (wasReset) await session.reportGap(`the fleet was restored or recreated, and is read again from output ${cursor + 1}`);
-  let next = stored === undefined || stored.isShared || wasReset ? cursor + 1 : stored.next;
-  if (mark !== undefined && (stored === undefined || stored.isShared) && !wasReset) {
+  let next = stored === undefined || mayHaveReadFurther(stored) || wasReset ? cursor + 1 : stored.next;
+  if (mark !== undefined && mayHaveReadFurther(stored) && !wasReset) {
     const known = stored?.next ?? 1;
     next = Math.min(next, Math.max(known, mark.offset));
     if (mark.isInherited && next > known) await session.reportGap(describeInheritedGap(`output ${next}`));

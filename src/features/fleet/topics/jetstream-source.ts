@@ -6,7 +6,7 @@
  */
 import type { JsMsg } from '@nats-io/jetstream';
 import { createGapCheck } from './jetstream-gaps.ts';
-import { legacyCursor, logName, prepareSource } from './jetstream-start.ts';
+import { logName, prepareSource } from './jetstream-start.ts';
 import { connect } from './jetstream.ts';
 import type { SourceSession } from './source-session.ts';
 import type { JetStreamSource, TopicRecord } from './types.ts';
@@ -16,7 +16,7 @@ const POLL_MS = 1_000;
 const STALL_MS = 30_000;
 
 export async function readJetStream(source: JetStreamSource, session: SourceSession): Promise<void> {
-  const { name, signal, positions } = session;
+  const { name, signal } = session;
   const { subject } = source;
   const { client, stream } = await connect(source, session);
   const { streams } = client.streams;
@@ -40,7 +40,6 @@ export async function readJetStream(source: JetStreamSource, session: SourceSess
     await session.deliver(unread, [after]);
     position = after;
     session.onHealthy();
-    if (positions.isShared) await session.fleet.log.acknowledge(legacyCursor(name, position.log), until);
   };
   const find = async (seq: number): Promise<TopicRecord | null> => {
     const query = { seq, next_by_subj: subject };
@@ -87,7 +86,6 @@ export async function readJetStream(source: JetStreamSource, session: SourceSess
         continue; // without `onHealthy`, so that a consumer that withholds it counts as a stall
       }
       await advance([], end);
-      await positions.save([position]); // changes only when an upgrade has ended
       session.onHealthy();
       continue;
     }

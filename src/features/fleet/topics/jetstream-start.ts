@@ -1,8 +1,7 @@
 /** Finds where a JetStream source continues, and gives it a durable consumer. */
 import type { ConsumerInfo, JetStreamManager, StreamAPI, StreamInfo } from '@nats-io/jetstream';
-import { sha256Hex } from '../../../core/kernel/index.ts';
+import { readUnstoredSequence } from '../../../migrations/features/fleet/topics/positions.ts';
 import type { SourcePosition } from '../core/index.ts';
-import { askCursor } from '../ask.ts';
 import type { Position } from './positions.ts';
 import type { SourceSession } from './source-session.ts';
 import { describeInheritedGap, formatMark, parseMark, reportSkipToLatest } from './start-mark.ts';
@@ -40,16 +39,15 @@ export async function prepareSource(
     position = { ...stored, log };
   }
 
-  const isLegacy = stored === undefined || stored.isShared;
-  const legacy = isLegacy ? await askCursor(session.fleet.methods.host, legacyCursor(name, log)) : null;
+  const lastRead = await readUnstoredSequence(session, stored, log);
   const mark = parseMark(existing?.config.description);
   const startAt = (offset: number, isInherited = false): Position => ({
     ...position,
     next: offset,
     start: { offset, isInherited },
   });
-  if (legacy !== null) {
-    if (legacy <= last && legacy >= position.next) position = { ...position, next: legacy + 1 };
+  if (lastRead !== null) {
+    if (lastRead <= last && lastRead >= position.next) position = { ...position, next: lastRead + 1 };
   } else if (stored === undefined && mark !== undefined) {
     if (mark.isInherited && mark.offset > 1) await reportGap(describeInheritedGap(`sequence ${mark.offset}`));
     position = startAt(mark.offset, mark.isInherited);
@@ -79,8 +77,8 @@ export async function prepareSource(
 
   if (needsFilter) await consumers.update(stream, name, { filter_subject: subject });
   if (existing !== null) return position;
-  // Skein 0.3.0 and work queues refuse a consumer that does not start at the beginning. The source then skips what it has read.
-  const seeks = position.next > Math.max(1, first) && !positions.isShared && info.config.retention !== 'workqueue';
+  // A work queue refuses a consumer that does not start at the beginning. The source then skips what it has read.
+  const seeks = position.next > Math.max(1, first) && info.config.retention !== 'workqueue';
   const savedStart = positions.get(0)?.start;
   await consumers.add(stream, {
     durable_name: name,
@@ -96,11 +94,6 @@ export async function prepareSource(
 /** A recreated stream repeats its name and its sequence numbers. */
 export function logName({ config, created }: StreamInfo): string {
   return `${config.name} ${created}`;
-}
-
-/** The subscription cursor in which Skein 0.3.0 keeps the last sequence number that a source has read. */
-export function legacyCursor(name: string, log: string): string {
-  return `skein-source-${sha256Hex(`${name} ${log}`).slice(0, 24)}`;
 }
 
 /** Restoring a stream can change its creation time too. It is the same stream if it has a message from before the position. */

@@ -1,5 +1,5 @@
 /**
- * Copies the positions of a Kafka source to the offsets of its consumer group, for Kafka's tools and for nodes of Skein 0.3.0.
+ * Copies the positions of a Kafka source to the offsets of its consumer group, for Kafka's tools.
  * An offset's metadata has the partition's mark (see `start-mark.ts`), so the one never expires without the other.
  */
 import type * as Kafka from '@platformatic/kafka';
@@ -52,7 +52,7 @@ export class KafkaGroup {
     );
   }
 
-  /** Never rejects. Kafka refuses the offsets while the group has a member, such as a crashed node of Skein 0.3.0. */
+  /** Never rejects. Kafka refuses the offsets while the group has a member. */
   async copy(changed: readonly Position[]): Promise<void> {
     for (const { partition, isPending } of changed) if (isPending !== true) this.#uncopied.add(partition);
     if (this.#uncopied.size > 0) this.#copying ??= this.#copyAll();

@@ -1,4 +1,5 @@
 /** Finds where a Kafka source continues in each partition, and what the topic has lost. Partitions in this file are Kafka's. */
+import { mayHaveReadFurther } from '../../../migrations/features/fleet/topics/positions.ts';
 import type { KafkaGroup, GroupOffset } from './kafka-group.ts';
 import type { Position } from './positions.ts';
 import type { SourceSession } from './source-session.ts';
@@ -34,9 +35,9 @@ export async function placePartitions(
   // A broker before Kafka 2.8 has no topic ids. The client then gives the name or zeros, which prove nothing.
   const isOther = (old: string): boolean => old !== log && ![old, log].some((id) => id === topic || /^[0-]*$/.test(id));
   const isReplaced = first !== undefined && isOther(first.log);
-  const isRecreated = isReplaced ? session.fleet.hasOlderKeys?.() !== true : first?.isRecreated === true;
+  const isRecreated = isReplaced || first?.isRecreated === true;
   if (isReplaced) await reportGap(`the topic was deleted and created again, with the id ${log}, and is read from its start`);
-  const asksGroup = first === undefined || (isFirstLook && first.isShared);
+  const asksGroup = first === undefined || (isFirstLook && mayHaveReadFurther(first));
   const committed = asksGroup ? await group.read() : new Map<number, GroupOffset>();
   if (first === undefined && [...committed.values()].some(({ mark }) => mark === undefined)) {
     warn(`${label} has no stored position, and continues at the offsets of its consumer group`);

@@ -3,6 +3,7 @@
  * durable, so it is never ahead of the fleet's data. For the records beyond it, the fleet keeps their `Origin`.
  */
 import { sha256Hex } from '../../../core/kernel/index.ts';
+import { mayHaveReadFurther } from '../../../migrations/features/fleet/topics/positions.ts';
 import type { Origin } from '../engine/core/index.ts';
 import type { StartedFleet } from '../backend.ts';
 import type { SourcePosition, SourceStart } from '../core/index.ts';
@@ -28,11 +29,6 @@ export class Positions {
     return new Positions(fleet, source, await askPositions(fleet.methods.host, source));
   }
 
-  /** Whether the cluster has a node of Skein 0.3.0, which would continue at the broker's position if it took over. */
-  get isShared(): boolean {
-    return this.#fleet.hasOlderSources?.() ?? false;
-  }
-
   /** Whether the fleet has run before, so that its store may come from a backup. */
   async hasRunBefore(): Promise<boolean> {
     return (await this.#fleet.savePositions({ source: this.#source, positions: [] })) === true;
@@ -49,13 +45,12 @@ export class Positions {
 
   /** Stores those of the positions that have changed, and returns them. */
   async save(positions: readonly Position[]): Promise<readonly Position[]> {
-    const { isShared } = this;
     const changed = positions.flatMap((position): SourcePosition[] => {
       const { start: _, ...one } = position;
       const old = this.#stored.get(one.partition);
       const isSame = old?.log === one.log && old.epoch === one.epoch && old.next === one.next && old.isPending === one.isPending;
-      if (isSame && old.isShared === isShared) return [];
-      return [isShared || one.isPending === true ? { ...one, isShared } : { ...one, isShared, start: startOf(position, old) }];
+      if (isSame && !mayHaveReadFurther(old)) return [];
+      return [{ ...one, isShared: false, ...(one.isPending !== true && { start: startOf(position, old) }) }];
     });
     // From the end, because a source recognises its topic by the partition 0, which must therefore be saved last.
     for (let end = changed.length; end > 0; end -= SAVE_MAX) {
@@ -68,6 +63,8 @@ export class Positions {
 
 /** A start is set once, and moves back only if the offsets start over. */
 function startOf({ epoch, next, start }: Position, old: SourcePosition | undefined): SourceStart {
-  if (old?.start === undefined) return (old?.isShared === true ? undefined : start) ?? { offset: next, isInherited: true };
+  const inherited = { offset: next, isInherited: true };
+  if (old !== undefined && mayHaveReadFurther(old)) return inherited;
+  if (old?.start === undefined) return start ?? inherited;
   return epoch > old.epoch && next <= old.start.offset ? { offset: next, isInherited: false } : old.start;
 }

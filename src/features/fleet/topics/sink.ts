@@ -4,6 +4,7 @@
  */
 import { getField, sha256Hex } from '../../../core/kernel/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
+import { choosePartitioner } from '../../../migrations/features/fleet/topics/partitioner.ts';
 import { NonRetryableError } from '../engine/open.ts';
 import { askFlow } from '../engine/ask.ts';
 import type { StartedFleet } from '../backend.ts';
@@ -14,7 +15,6 @@ import { copyUnlessErasing } from '../users/erasure-fence.ts';
 import { askCursor } from '../ask.ts';
 import { jetStreamPublisher } from './jetstream-sink.ts';
 import { kafkaPublisher } from './kafka-sink.ts';
-import { choosePartitioner } from './partitioner.ts';
 import { RefusedOutput, type RefusedOutputData } from './refused-output.ts';
 import type { ConnectionContext } from './connection-context.ts';
 import type { Partitioner, Publish, TopicConnection, Sink, SinkRecord } from './types.ts';
@@ -44,11 +44,16 @@ export class SinkRunner {
     return { lag: next === undefined ? 0 : Math.max(0, last + 1 - next.number) };
   }
 
+  /** Throws if the sink's options contradict what it has stored. */
+  async prepare(context: Pick<ConnectionContext, 'name' | 'label' | 'fleet' | 'warn'>): Promise<void> {
+    if ('kafka' in this.#sink) this.#partitioner ??= await choosePartitioner(this.#sink, context);
+  }
+
   async run(connection: ConnectionContext): Promise<void> {
     const sink = this.#sink;
     const { name, signal } = connection;
     const { log } = this.#fleet;
-    if ('kafka' in sink) this.#partitioner ??= await choosePartitioner(sink, connection);
+    await this.prepare(connection);
     let cursor = await log.start(name, undefined);
     const publish = await openPublisher(sink, connection, this.#partitioner);
     while (!signal.aborted) {
@@ -70,7 +75,7 @@ export class SinkRunner {
   ): Promise<void> {
     const { contract } = this.#sink;
     const { name, label } = connection;
-    // The log keeps what a sink has not published, so there is a gap only if the fleet ran without this sink, or in Skein 0.3.0.
+    // The log keeps what a sink has not published, so there is a gap only if the fleet ran without this sink.
     for (const [i, { number, follows = number - 1 }] of page.entries()) {
       const first = (page[i - 1]?.number ?? cursor) + 1;
       if (first > follows) continue;
@@ -116,9 +121,6 @@ export class SinkRunner {
     { warn }: ConnectionContext,
     output?: LoggedOutput['message'],
   ): Promise<void> {
-    if (this.#fleet.hasOlderSinks?.() === true) {
-      throw new Error(`${letter.problem}. This becomes a dead letter once every node of the cluster is upgraded`);
-    }
     const { traceparent = '', user } = output ?? {};
     await this.#fleet.methods.send(RefusedOutput, letter, { key, traceparent, ...(user !== undefined && { user }) });
     warn(`${letter.problem}: see skein dlq --agent skein-sink`);

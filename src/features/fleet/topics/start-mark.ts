@@ -1,7 +1,7 @@
 /**
  * A fleet without a position is either new to its source, or was restored from before the source first connected. The broker's
  * offset is right for the first, but would make the second skip records. So a source leaves a *mark* beside that offset, which
- * says where it first started. No mark is written while the cluster has a node of Skein 0.3.0.
+ * says where it first started.
  */
 import type { SourceStart } from '../core/index.ts';
 import type { SourceSession } from './source-session.ts';

@@ -41,6 +41,13 @@ export async function startTopics(context: BackendContext, fleet: StartedFleet):
   if (duplicate !== undefined) {
     throw new InvalidOptionError(`fleet ${name}: ${duplicate.label} has the name of another: give each its own "name"`);
   }
+  // On a node that is not the leader yet, the sink's first connection makes this check.
+  const warn = (detail: string): void => report(context, 'warn', detail);
+  for (const { runner, identity, label } of connectors) {
+    if (runner instanceof SinkRunner && fleet.isLeader?.() !== false) {
+      await runner.prepare({ name: identity.name, label, fleet, warn });
+    }
+  }
   for (const connector of connectors) void keepConnected(connector, context, fleet);
   const monitor = monitorConnectors(() => (fleet.isLeader?.() === false || context.stopping.signal.aborted ? [] : connectors));
   fleet.monitorConnectors(monitor);

@@ -94,8 +94,8 @@ export interface FleetTopic {
 /** What a Kafka sink accepts besides its topic. */
 export interface KafkaSinkOptions {
   /**
-   * How keys map to partitions: as in Kafka's own producer (`kafka`), or as in Skein 0.3.0 (`legacy`). A change moves keys to
-   * other partitions. Default: what the sink has used so far, or `kafka` for a new one.
+   * Only for a sink that warns of its mapping of keys to partitions. `kafka` changes to that of Kafka's own producer, which moves
+   * keys, and `legacy` keeps it. Any other sink maps keys as Kafka does, and refuses `legacy`.
    */
   readonly partitioner?: 'kafka' | 'legacy';
 }

@@ -8,7 +8,7 @@ import { startGather } from '../../../../src/features/mesh/gather/engine.ts';
 
 const names = (length: number) => Array.from({ length }, (_, i) => `sensor-${i}`);
 
-/** Gathers from one node over JSON. A node that does not pack stands for version 0.3.0. */
+/** Gathers from one node over JSON. Without `packs`, the node answers as it does for a few members. */
 async function gather(members: string[], answer, { packs = true, ...options } = {}) {
   const listed = members.map((name) => ({ name, node: 'b', labels: {}, idempotent: false }));
   const targets = listed.map((member, i) => ({ ...member, call: async () => answer(i) }));
@@ -16,8 +16,7 @@ async function gather(members: string[], answer, { packs = true, ...options } = 
   let bytes = 0;
   const exchange = async (request) => {
     const opened = { address: { session: '1', node: 'b' }, members: listed };
-    const reply =
-      request.do === 'open' ? packSession(opened, packs ? request.packing : undefined) : await session.answer(request);
+    const reply = request.do === 'open' ? (packs ? packSession(opened, request.packing) : opened) : await session.answer(request);
     bytes += JSON.stringify(reply).length;
     return JSON.parse(JSON.stringify(reply));
   };

@@ -12,7 +12,7 @@ import { fileBlobs, SqliteStore } from '../../../../src/runtime/embedded/index.t
 import { temporaryDirectory } from '../../../support/temporary.ts';
 
 /** `faults`: the share of requests that meet each kind of fault. */
-export async function openPartitions(definition, { count = 3, seed = 1, faults = 0, hasUserAddresses = () => true } = {}) {
+export async function openPartitions(definition, { count = 3, seed = 1, faults = 0 } = {}) {
   const home = temporaryDirectory('partitions');
   const { name: fleet } = definition;
   const plans = definition.agents.map(({ plan }) => plan);
@@ -46,7 +46,6 @@ export async function openPartitions(definition, { count = 3, seed = 1, faults =
     layout,
     plan: toFlowPlan(compose()),
     claim,
-    hasUserAddresses,
     stopping: new AbortController().signal,
   });
   const backend = {
@@ -69,8 +68,6 @@ export async function openPartitions(definition, { count = 3, seed = 1, faults =
       internals: {
         backend,
         cluster: {
-          hasUserAddresses,
-          hasToolKeys: () => true,
           parts: (id, user) => router.access.parts(id, user),
           threads: (query, from) => router.access.threads(query, from),
         },

@@ -19,7 +19,7 @@ const MIGRATIONS = [
 
 export const CONTROL_CHANNEL = 'skein_control';
 
-// Triggers also announce what an earlier release writes. They have their own version, so that such a release can still halt.
+// A component of its own, so that a command can halt without creating the triggers.
 const TRIGGERS = [
   `CREATE FUNCTION skein.control_notify() RETURNS trigger LANGUAGE plpgsql AS $$
     BEGIN NOTIFY ${CONTROL_CHANNEL}; RETURN NULL; END $$;

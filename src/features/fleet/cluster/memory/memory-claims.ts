@@ -4,7 +4,7 @@ import { type Database, migrate } from '../../../../runtime/postgres/index.ts';
 /** As long as any other idempotency key is kept. */
 const AGE_MS_MIN = 24 * 3_600_000;
 const BATCH = 10_000;
-// Versioned separately, so that nodes of the previous release can still open the memory. Existing claims count as new.
+// The column is added when a retention first needs it. Existing claims count as new.
 const MIGRATIONS = ['ALTER TABLE skein.memory_claim ADD COLUMN at timestamptz NOT NULL DEFAULT now()'];
 // The newest claim of each log stays, because `skein verify` finds by it that the end of that log was deleted. A memory's id is
 // the 16 characters that name its log, a dot, and its position in base 36.

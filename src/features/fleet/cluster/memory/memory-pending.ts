@@ -3,9 +3,9 @@
  * can complete it after a failover.
  */
 import { randomUUID } from 'node:crypto';
+import { fromStored, toStored } from '../../../../migrations/features/fleet/cluster/pending-learns.ts';
 import { type Database, retryDuringOutage } from '../../../../runtime/postgres/index.ts';
 import { NonRetryableError } from '../../engine/index.ts';
-import { scopeOfUserHash } from '../../../memory/core/sharing/access.ts';
 import { type Cipher, openValue, sealValue } from '../../../memory/shared/cipher.ts';
 import type { PendingLearnRequest } from '../../../memory/pending-learns.ts';
 import { PendingLearns } from '../../memory/fleet-memory-pending.ts';
@@ -107,19 +107,4 @@ export class PendingRows implements RequestStore {
   #query(text: string, ...values: readonly unknown[]): Promise<Row[]> {
     return retryDuringOutage(() => this.#database.query<Row>(text, [this.#fleet, ...values]), this.#giveUp);
   }
-}
-
-/**
- * A node of 0.3.0 may take a request over, and would share a user's memory in the scope `agent` with all users. So a row has the
- * full name of the user's scope instead. That node then keeps the memory private, and later releases read the name as `agent`.
- */
-function toStored(request: PendingLearn): PendingLearn {
-  if (request.user === undefined) return request;
-  const own = scopeOfUserHash(request.user);
-  if (request.scope === own) return { ...request, scope: 'instance' };
-  return request.scope === 'agent' ? { ...request, scope: own } : request;
-}
-
-function fromStored(stored: PendingLearn): PendingLearn {
-  return stored.user !== undefined && stored.scope === scopeOfUserHash(stored.user) ? { ...stored, scope: 'agent' } : stored;
 }

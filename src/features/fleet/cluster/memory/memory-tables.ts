@@ -24,7 +24,6 @@ const MIGRATIONS = [
    )`,
 ];
 
-/** A component of its own, because nodes of earlier releases refuse a newer version of `memory`. */
 const CIPHER_MIGRATIONS = ['CREATE TABLE skein.memory_cipher (fleet text PRIMARY KEY, has_passphrase boolean NOT NULL)'];
 
 const READ = `

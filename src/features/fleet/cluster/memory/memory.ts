@@ -4,7 +4,6 @@
  */
 import { once } from 'node:events';
 import { dirname, extname, join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
 import { checkOptions, errorMessage, InvalidOptionError, is } from '../../../../core/kernel/index.ts';
 import type { StoreCipher } from '../../../../runtime/embedded/crypto/store-cipher.ts';
@@ -25,11 +24,8 @@ import { recordPath } from '../node-record.ts';
 import { trackReplicaPosition } from './replica-position.ts';
 import { regionalMemory } from '../regions/memory.ts';
 import type { OwnRegion } from '../regions/start.ts';
-import { everyNodeSupports } from '../roster.ts';
 import { encryptReplica } from '../security/replica-key.ts';
 import type { ClusterNode, FleetSettings, NodePlugin } from '../types.ts';
-
-const UPGRADE_POLL_MS = 250;
 
 export interface ClusterMemory extends RecallStore, NodePlugin {
   /** Opens the fleet's memory or, with `region`, that of the node's region. */
@@ -129,7 +125,6 @@ async function startReplica(
   region: OwnRegion | null,
 ): Promise<Replica> {
   let problem: string | null = null;
-  let hasReportedWait = false;
   const onProblem = (detail: string | null): void => {
     problem =
       detail === null ? null : `the memory${region === null ? '' : ` of the region ${region.name}`} cannot sync: ${detail}`;
@@ -138,8 +133,7 @@ async function startReplica(
   const { fleet, home } = node;
   const { database } = region ?? node;
   const cipher = await node.cipher();
-  const hasUserKeys = (): boolean => everyNodeSupports(node.view, 'user-addresses');
-  const parts = { database, fleet, home, cipher, given: memorySettings, stopping, onProblem, hasUserKeys, region: region?.name };
+  const parts = { database, fleet, home, cipher, given: memorySettings, stopping, onProblem, region: region?.name };
   const { replica, pending, rows, name } = await createReplica(parts);
   rows.onHead = await trackReplicaPosition(
     database,
@@ -170,13 +164,6 @@ async function startReplica(
     metrics: () => replica.metrics(),
     close: () => (stopFollowingKey?.(), replica.close()),
     read: (id) => replica.read(id),
-    async untilSupported({ metadata }, signal) {
-      const isSupported = (): boolean => everyNodeSupports(node.view, 'memory-metadata');
-      if (metadata === undefined || isSupported()) return;
-      if (!hasReportedWait) node.report('warn', 'handlers that learn with "metadata" wait until every node has been upgraded');
-      hasReportedWait = true;
-      while (!isSupported()) await sleep(UPGRADE_POLL_MS, undefined, { signal });
-    },
     catchUp: (signal) => retryDuringOutage(() => opened.syncStore(), signal),
     search: (request, caller) =>
       retryDuringOutage(async () => {
@@ -184,7 +171,7 @@ async function startReplica(
         // Write the operations behind these results to PostgreSQL first. After a failover, another node must be able to read the
         // ids.
         await opened.flushStore();
-        return everyNodeSupports(node.view, 'weighted-recall') ? matches : matches.map(({ id }) => ({ id }));
+        return matches;
       }, caller.signal),
     userRecords: (caller) => retryDuringOutage(() => replica.userRecords(caller), caller.signal),
     change: (id, revision, caller) => retryDuringOutage(() => replica.change(id, revision, caller), caller.signal),
@@ -227,21 +214,20 @@ async function createReplica(parts: {
   readonly given: Partial<MemoryOptions>;
   readonly stopping: AbortSignal;
   readonly onProblem: (problem: string | null) => void;
-  readonly hasUserKeys?: () => boolean;
 }): Promise<{
   readonly replica: FleetMemory;
   readonly pending: PendingRows;
   readonly rows: PostgresRows;
   readonly name: string;
 }> {
-  const { database, fleet, home, region, onProblem, hasUserKeys = () => true } = parts;
+  const { database, fleet, home, region, onProblem } = parts;
   const cipher = clusterMemoryCipher(fleet.id, parts.cipher);
   const rows = await PostgresRows.open(database, fleet.name);
   const pending = new PendingRows(database, fleet.name, cipher, parts.stopping);
   if (region === undefined) await pending.adopt(home);
   const stores = [{ rows, cipher, selects: (scope: string) => !/^(control|collective)\//.test(scope) }];
   // `isAuthoritative` makes every read and write wait for the database. `unlearned` lists the texts that are still pending.
-  const options = { shared: { stores, isAuthoritative: true, onProblem, hasUserKeys }, unlearned: () => pending.unlearned() };
+  const options = { shared: { stores, isAuthoritative: true, onProblem }, unlearned: () => pending.unlearned() };
   // A region's replica cannot get the name of another fleet, because fleet names have no underscore.
   const name = region === undefined ? fleet.name : `${fleet.name}_${region}`;
   return { replica: new FleetMemory(home, name, { ...parts.given, ...options }), pending, rows, name };

@@ -22,7 +22,7 @@ import type { RunningRoot } from './mesh-root.ts';
 import { MeshTables, type RootLease } from './mesh-tables.ts';
 import type { Node } from '../node.ts';
 import type { Labels } from '../options.ts';
-import { everyNodeSupports, isLive } from '../roster.ts';
+import { isLive } from '../roster.ts';
 import type { NodeInfo } from '../types.ts';
 
 // The least time for which a finished operation is kept, so that a repeat with the same idempotency key does not run again.
@@ -36,8 +36,6 @@ type LinkHandlers = Parameters<MeshLink['start']>[0];
 interface Post {
   readonly to: 'root' | 'sector';
   readonly frame: Frame | string;
-  /** Sent with pings to announce support for compressed frames. Nodes of earlier releases omit it, and get plain frames. */
-  readonly unpacks?: true;
 }
 
 /** The link does nothing, and stores nothing, until `start` is called. */
@@ -48,8 +46,6 @@ export class ClusterMeshLink implements MeshLink {
   readonly #clock: MeshClock;
   readonly #retention: Retention | undefined;
   readonly #closed = new AbortController();
-  /** The sessions of the nodes that accept compressed frames. */
-  #compressionPeers = new Set<string>();
   readonly #elect = oneAtATime(
     () => this.#runElection(),
     (error) => this.#report("reading the lease of the mesh's root", error),
@@ -85,10 +81,6 @@ export class ClusterMeshLink implements MeshLink {
 
   hasLease(): boolean {
     return this.#node.hasLease;
-  }
-
-  isUpgraded(): boolean {
-    return everyNodeSupports(this.#node.view, 'current-values');
   }
 
   values(): ValueStore {
@@ -181,9 +173,6 @@ export class ClusterMeshLink implements MeshLink {
       if (isCandidate || wasOwn) void node.announce();
     }
     this.#root?.handle({ type: 'nodes', nodes: this.#sectors().map(({ name }) => name) });
-    this.#compressionPeers = new Set(
-      this.#sectors().flatMap(({ session }) => (this.#compressionPeers.has(session) ? session : [])),
-    );
     const hasChanged = lease?.term !== this.#rootLease?.term;
     this.#rootLease = lease;
     if (hasChanged && lease !== null) handlers.onRootChanged();
@@ -220,17 +209,15 @@ export class ClusterMeshLink implements MeshLink {
 
   #post(session: string, post: Post & { readonly frame: Frame }): void {
     if (session === this.#node.session) return queueMicrotask(() => this.#receive(post, session));
-    const frame = this.#compressionPeers.has(session) ? packFrame(post.frame) : post.frame;
-    this.#node.post(session, { ...post, frame, ...(post.frame.ping !== undefined && { unpacks: true }) });
+    this.#node.post(session, { ...post, frame: packFrame(post.frame) });
   }
 
   /**
    * Delivers a frame to this node's sector or root. Frames from a former root or a dead node are dropped. If a frame is dropped
    * only because this node's information is out of date, nothing is lost, because the sender retransmits it.
    */
-  #receive({ to, frame: packed, unpacks }: Post, from: string): void {
+  #receive({ to, frame: packed }: Post, from: string): void {
     if (this.#closed.signal.aborted) return;
-    if (unpacks === true) this.#compressionPeers.add(from);
     const frame = unpackFrame(packed);
     if (to === 'sector') return from === this.#rootLease?.session ? this.#started?.handlers.onFrame(frame) : undefined;
     const sector = this.#sectors().find(({ session }) => session === from);

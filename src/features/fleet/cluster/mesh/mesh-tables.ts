@@ -31,7 +31,6 @@ const MIGRATIONS = [
   CREATE INDEX mesh_operation_unrecorded ON skein.mesh_operation (fleet) WHERE NOT recorded`,
 ];
 
-// Migrated separately, so that nodes of an earlier release can still open the tables above.
 const SECTOR_MIGRATIONS = [
   `CREATE TABLE skein.mesh_sector (
     fleet text, node text, session text NOT NULL, revision integer NOT NULL, record text NOT NULL, PRIMARY KEY (fleet, node)

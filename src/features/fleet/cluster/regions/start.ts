@@ -11,7 +11,7 @@ import { checkDatabase } from '../admission.ts';
 import { openDatabase } from '../client.ts';
 import { READ_MS } from '../control/shared-budgets.ts';
 import { checkRegionUrls, type ClusterOptions } from '../options.ts';
-import { everyNodeSupports, Leases } from '../roster.ts';
+import { Leases } from '../roster.ts';
 import type { ClusterNode, LeasedHost, NodePlugin } from '../types.ts';
 import { checkProgress, progressCopier } from './progress.ts';
 import { checkRegion, readRegions, type Region, registerRegion } from './registry.ts';
@@ -98,8 +98,6 @@ function storedIn(database: Database, region: Region, node: ClusterNode, host: L
       const backend = postgresBackend({
         database,
         cipher: await node.cipher(),
-        compressesJournal: () => everyNodeSupports(node.view, 'compressed-journal'),
-        sharesLargeValues: () => everyNodeSupports(node.view, 'large-values'),
         owner: fleet.name,
         lost,
         // Decides whether this node may open the store. The lease is in another database, so this transaction cannot lock it, and

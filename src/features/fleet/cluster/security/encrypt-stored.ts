@@ -8,36 +8,28 @@
 import type { StoreCipher } from '../../../../runtime/embedded/crypto/store-cipher.ts';
 import { type Database, inlineLargeValues, migrate, type Queryable } from '../../../../runtime/postgres/index.ts';
 import { clusterMemoryCipher } from '../../../memory/shared/cipher.ts';
-import { everyNodeSupports } from '../roster.ts';
-import type { FleetSettings, NodeInfo } from '../types.ts';
+import type { FleetSettings } from '../types.ts';
 import { type Ciphers, PLAIN_COLUMNS, type PlainColumn } from './plain-rows.ts';
 
-// Migrated separately, so that nodes of an earlier release can still open the security tables.
 const MIGRATIONS = ['CREATE TABLE skein.security_encrypted (fleet text, name text, PRIMARY KEY (fleet, name))'];
 const PAGE_ROWS = 200;
 const PAGE_BLOBS = 8;
 
-/**
- * Returns whether the database has no plain rows left. The ledger waits while one of `nodes` is of a release that would take its
- * encrypted entries for changed ones.
- */
+/** Resolves when the database has no plain rows left. */
 export async function encryptStoredRows(
   database: Database,
   fleet: Pick<FleetSettings, 'name' | 'id'>,
   cipher: StoreCipher,
-  nodes: () => Promise<readonly NodeInfo[]>,
   signal: AbortSignal,
-): Promise<boolean> {
+): Promise<void> {
   await migrate(database, 'encrypted', MIGRATIONS);
   await inlineLargeValues(database, fleet.name, signal);
   const ciphers = { store: cipher, memory: clusterMemoryCipher(fleet.id, cipher)! };
   for (const column of await unfinishedColumns(database, fleet.name)) {
-    if (column.table === 'ledger_entry' && !everyNodeSupports({ nodes: await nodes() }, 'encrypted-history')) return false;
     while (!(await encryptColumn(database, fleet.name, column, ciphers, signal)));
     const finish = 'INSERT INTO skein.security_encrypted VALUES ($1, $2) ON CONFLICT DO NOTHING';
     await database.query(finish, [fleet.name, columnName(column)]);
   }
-  return true;
 }
 
 /** Counts the values that are still to be encrypted, by table. The counts include values that will need no change. */

@@ -6,6 +6,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { listUnloggedErasures } from '../../../../migrations/features/fleet/cluster/restored-backups.ts';
 import { writeAtomicSync } from '../../../../runtime/embedded/atomic-file.ts';
 import { PolicyFiles } from '../../../../runtime/embedded/policy/files.ts';
 import { noteErasures, noteId, readDeletedChats, readErasures, readRevocations } from '../../users/erasure-file.ts';
@@ -21,7 +22,7 @@ import {
   readLog,
   readLogHead,
 } from './erasure-log.ts';
-import { addPendingErasures, addPendingMemories, listErasures } from './erasure-table.ts';
+import { addPendingErasures, addPendingMemories } from './erasure-table.ts';
 import { recordPath } from '../node-record.ts';
 import { isLive } from '../roster.ts';
 import type { ClusterNode, FleetSettings, NodeInfo } from '../types.ts';
@@ -34,13 +35,14 @@ interface Position extends LogHead {
   readonly cluster: string;
   readonly node: string;
   readonly peers: readonly string[];
-  /** The run of PostgreSQL that it followed. Version 0.5.0 wrote neither this nor `lastNote`. */
+  /** The run of PostgreSQL that it followed, if that is known. */
   readonly server?: string;
+  /** The id of the newest note that it has copied, if one is known. */
   readonly lastNote?: string | null;
 }
 
 export class ErasureCopy {
-  /** Null in a new state directory, and in one of version 0.4.0. */
+  /** Null until this state directory has followed the log. */
   position: Position | null;
   /** Whether the log that this copy follows has any erasure or deleted chat. */
   hasErasures = false;
@@ -167,9 +169,8 @@ export class ErasureCopy {
     const head = await readLogHead(database, fleet.name);
     if (this.#isFrozen || head.version < this.#readUpTo) return;
     const { erasures, chats } = await readLog(database, fleet.name, { after: this.#readUpTo });
-    // The erasures of version 0.4.0 are not in the log.
-    const earlier = this.#readUpTo < 0 ? await listErasures(database) : [];
-    const users = [...erasures, ...earlier.filter((erasure) => erasure.fleet === fleet.name)];
+    const unlogged = this.#readUpTo < 0 ? await listUnloggedErasures(database, fleet.name) : [];
+    const users = [...erasures, ...unlogged];
     this.noteMissed(users);
     this.hasErasures ||= users.length + chats.length > 0;
     const known = new Set(readDeletedChats(this.#directory).map(noteId));

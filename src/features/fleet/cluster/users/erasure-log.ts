@@ -12,7 +12,6 @@ import { findRevocations, missingRevocationRows } from '../../users/revocations.
 import type { ChatNote, ErasureNote, RevocationNote } from '../../users/types.ts';
 import { hasTable, migrateErasures } from './erasure-table.ts';
 
-// A component of its own, because a node of version 0.4.0 refuses a later version of `erasure`.
 const MIGRATIONS = [
   `CREATE TABLE skein.erasure_head (fleet text PRIMARY KEY, version bigint NOT NULL, settled_at bigint NOT NULL,
      server_started timestamptz, is_waiting boolean NOT NULL DEFAULT false, partitions_since float8[] NOT NULL DEFAULT '{}');
@@ -62,17 +61,12 @@ export async function readLastNote(database: Database, fleet: string): Promise<s
 }
 
 /** Records that this run of the server has every erasure, if its log has reached `version`. Returns whether that was news. */
-export async function confirmServer(
-  database: Database,
-  fleet: string,
-  version: number,
-  watchesRestarts: boolean,
-): Promise<boolean> {
+export async function confirmServer(database: Database, fleet: string, version: number): Promise<boolean> {
   const started = 'CASE WHEN $3 THEN pg_postmaster_start_time() END';
   const changed = await database.query(
     `UPDATE skein.erasure_head SET server_started = ${started}, is_waiting = false
      WHERE fleet = $1 AND version >= $2 AND (is_waiting OR server_started IS DISTINCT FROM ${started}) RETURNING 1`,
-    [fleet, version, watchesRestarts && database.trustsRestarts === false],
+    [fleet, version, database.trustsRestarts === false],
   );
   return changed.length > 0;
 }

@@ -32,7 +32,7 @@ export class RegionGuard {
   }
 
   /** Opens the views, unless erasures are pending. Rejects if the database lacks commits that the main one has counted. */
-  async confirm(watchesRestarts: boolean): Promise<void> {
+  async confirm(): Promise<void> {
     const { database: main, fleet } = this.#node;
     const database = this.#database;
     if ((await findUnerasedData(database, fleet.name)) !== null) {
@@ -43,6 +43,6 @@ export class RegionGuard {
       await Promise.all(heads.map(({ name }) => checkProgress(database, database.name, main, fleet.name, name)));
     }
     await recordIdentity(database, fleet.name);
-    await confirmServer(database, fleet.name, this.#version, watchesRestarts);
+    await confirmServer(database, fleet.name, this.#version);
   }
 }

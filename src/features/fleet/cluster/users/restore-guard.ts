@@ -8,6 +8,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ClosedError, errorMessage, SkeinError } from '../../../../core/kernel/index.ts';
+import { isBackupWithoutLog } from '../../../../migrations/features/fleet/cluster/restored-backups.ts';
 import {
   changeWitness,
   compareWitness,
@@ -31,13 +32,11 @@ import {
   readLogHead,
   requireVersionSql,
 } from './erasure-log.ts';
-import { hasTable } from './erasure-table.ts';
 import { type Loss, migrateLosses, recordLoss } from '../lost-commits.ts';
 import type { Node } from '../node.ts';
 import type { OwnRegion } from '../regions/start.ts';
 import { describeRestore, hasUsersOrMembers, isRestartUnconfirmed, markErasuresApplied, RestoreCheck } from './restore-notice.ts';
 import { RegionGuard } from './region-guard.ts';
-import { everyNodeSupports } from '../roster.ts';
 import type { ChatNote, ErasureNote } from '../../users/types.ts';
 import type { NodePlugin } from '../types.ts';
 
@@ -86,7 +85,7 @@ export class RestoreGuard implements NodePlugin {
     const { database, fleet } = node;
     const { position } = this.copy;
     await createErasureLog(database, fleet.name);
-    await migrateHistory(database); // the views in a backup of an earlier release refuse nothing
+    await migrateHistory(database); // creates the views that refuse a restored database
     await this.#region?.start();
     await migrateLosses(database);
     node.watch.onLoss = (loss) => this.#onLoss(loss);
@@ -115,7 +114,7 @@ export class RestoreGuard implements NodePlugin {
 
   /** Opens the SQL views of the node's region, if it has every erasure. */
   async confirmRegion(): Promise<void> {
-    await this.#region?.confirm(this.#watchesRestarts).catch((error: unknown) => this.#warnOnce(error));
+    await this.#region?.confirm().catch((error: unknown) => this.#warnOnce(error));
   }
 
   /** Repeats `attempt` until it returns null instead of a reason to wait. */
@@ -181,13 +180,8 @@ export class RestoreGuard implements NodePlugin {
     return Math.max(this.#version, this.copy.position?.version ?? 0);
   }
 
-  /** A node of version 0.4.0, which lacks this feature, confirms no restart that it runs through. */
-  get #watchesRestarts(): boolean {
-    return everyNodeSupports(this.#node.view, 'work-ids');
-  }
-
   #confirmServer(version = this.#knownVersion): Promise<boolean> {
-    return confirmServer(this.#node.database, this.#node.fleet.name, version, this.#watchesRestarts);
+    return confirmServer(this.#node.database, this.#node.fleet.name, version);
   }
 
   /** Runs before each renewal of the lease, and stops the node if the database has lost an erasure. */
@@ -198,8 +192,7 @@ export class RestoreGuard implements NodePlugin {
     const head = await readLogHead(database, fleet.name).catch(async (error: unknown): Promise<LogHead> => {
       this.#checkedAt = -Infinity;
       if (error instanceof SkeinError && error.retryable) throw error;
-      // A backup of version 0.4.0 has no log. Without any table, the restore is still running.
-      if ((await hasTable(database, 'erasure_head')) || !(await hasTable(database, 'schema_version'))) throw error;
+      if (!(await isBackupWithoutLog(database))) throw error;
       return { version: 0, settledAt: 0 };
     });
     if (isFollowing && head.version < known) {
@@ -209,7 +202,7 @@ export class RestoreGuard implements NodePlugin {
     if (isFollowing && watch.isComparing) {
       // If a peer was lost with the old server, this node reopens, and must not take the new one for a restore then.
       await this.#checks[0]!.confirmFailover();
-      await confirmServer(database, fleet.name, known, this.#watchesRestarts);
+      await confirmServer(database, fleet.name, known);
       this.#checkedAt = -Infinity;
     }
     this.#version = head.version;

@@ -5,18 +5,16 @@
  * A restored dump has other oids or another system identifier. Recovery from an archive only starts a new timeline, and so does a
  * failover. The difference is that nodes keep running through a failover, so a node that saw the old timeline records the new one.
  *
- * Version 0.3.0 stored no identity, but its restored dump shows in the order of the tables' oids. A disk snapshot keeps the
- * identity, and shows only as a restart of the server (see `hasRestarted`).
+ * A disk snapshot keeps the identity, and shows only as a restart of the server (see `hasRestarted`).
  */
 import { SkeinError } from '../../../../core/kernel/index.ts';
+import { isDumpWithoutIdentity } from '../../../../migrations/features/fleet/cluster/restored-backups.ts';
 import {
   CHECK_FLEET,
   type Database,
   FLEET_REALM,
-  fleetHeads,
   IDENTITY_SQL,
   isRestoreError,
-  migrateHistory,
   OF_FLEET,
   textSql,
   userKeysSql,
@@ -28,8 +26,6 @@ import { hasTable } from './erasure-table.ts';
 import type { OwnRegion } from '../regions/start.ts';
 import type { ClusterNode, FleetSettings } from '../types.ts';
 
-/** Skein creates `schema_version` before any other table, and a dump creates tables in the order of their names. */
-const IS_FROM_DUMP = `SELECT 1 WHERE 'skein.cluster_fleet'::regclass::oid < 'skein.schema_version'::regclass::oid`;
 const HAS_USERS = `${userKeysSql('$1', 'user')} LIMIT 1`;
 /** Only a member that joined with a token has the field `issuedAt`. */
 const HAS_MEMBERS = `SELECT 1 FROM skein.member_key WHERE fleet = $1 AND value LIKE '%"issuedAt":%' LIMIT 1`;
@@ -67,7 +63,7 @@ export async function refuseUnerasedData(database: Database, fleet: FleetSetting
   if (problem !== null) throw new SkeinError('unavailable', problem, { retryable: true });
 }
 
-/** Why the SQL views refuse the fleet's rows, or null. It needs no function, which a database of an earlier release lacks. */
+/** Why the SQL views refuse the fleet's rows, or null. It also works before a node has created them. */
 export async function findUnerasedData(database: Database, fleet: string): Promise<string | null> {
   try {
     await database.query(`DO $$ DECLARE given text := ${textSql(fleet)}; BEGIN ${CHECK_FLEET} END $$`);
@@ -138,7 +134,7 @@ export class RestoreCheck {
     const key = [fleet.name, this.#region];
     const now = await readIdentity(this.database);
     const [stored] = await main.query<Identity>(STORED, key);
-    if (stored === undefined && this.#region === MAIN && (await this.#isEarlierDump())) {
+    if (stored === undefined && this.#region === MAIN && (await isDumpWithoutIdentity(main, fleet.name))) {
       await this.markRestored({ version: 0, settledAt: 0 });
       return true;
     }
@@ -169,13 +165,6 @@ export class RestoreCheck {
     const update =
       'UPDATE skein.erasure_origin SET timeline = $4 WHERE fleet = $1 AND region = $2 AND timeline = $3 AND $3 <> $4';
     await heartbeatDatabase.query(update, [fleet.name, MAIN, this.#matched?.timeline, timeline]);
-  }
-
-  /** A fleet that is new in a restored database has no history yet. */
-  async #isEarlierDump(): Promise<boolean> {
-    if ((await this.database.query(IS_FROM_DUMP)).length === 0) return false;
-    await migrateHistory(this.database);
-    return (await fleetHeads(this.database, this.#node.fleet.name)).some(({ length }) => length > 0);
   }
 }
 

@@ -1,8 +1,6 @@
 /** What a node needs in order to create and check the user tokens of its cluster. */
-import { notUpgraded } from '../../engine/client/user-addresses.ts';
 import type { Partitions } from '../../partition/start.ts';
 import type { TokenSource } from '../../users/tokens.ts';
-import { everyNodeSupports } from '../roster.ts';
 import type { Keyring } from '../security/keyring.ts';
 import { readMessageKey } from '../security/message-key.ts';
 import type { ClusterNode } from '../types.ts';
@@ -16,11 +14,7 @@ export function clusterTokenSource(node: ClusterNode, { users: partitions }: Par
     readMessageKey(node.database, node.fleet.name, (await node.cipher()) as Keyring | null),
   );
   return {
-    async secret() {
-      // Any node may get the token's next request, and an older one would ignore its limit to one user.
-      if (!everyNodeSupports(node.view, 'user-addresses')) throw notUpgraded('member tokens and user tokens cannot be used yet');
-      return (await readKey()).key;
-    },
+    secret: async () => (await readKey()).key,
     // A node is told of each erasure before it begins. This covers those for which it was down or unreachable.
     erasures: cached(ERASURES_MS, async () => await partitions()[0]!.ask({ do: 'erasures' })),
   };

@@ -13,7 +13,7 @@ import type { MemberTask, Veto } from '../guard.ts';
 import { handlingMember } from '../members/member-info.ts';
 import { classSelectors } from '../members/declared-class.ts';
 import type { MeshMember } from '../types.ts';
-import { isExploring, type TaskRanks, UNRANKED } from './task-ranks.ts';
+import { isExploring, type TaskRanks } from './task-ranks.ts';
 
 type TargetRefusal = NonNullable<GatherTarget['refusal']>;
 type Selectable = Pick<MeshMember, 'name' | 'node' | 'kind' | 'labels' | 'actions' | 'offers' | 'idempotent' | 'class'> &
@@ -124,15 +124,7 @@ export async function chooseTargets(
     const busy = own === undefined ? 0 : own.waiting + own.running + own.suspended + own.awaitingApproval;
     return { ...target, rank: rankOf(source, { ...member, breaker: own?.breaker === undefined ? 'closed' : 'open' }, busy) };
   });
-  // A node of an earlier release lists all its members, with only their names and labels.
-  const others = listed.flatMap((target): GatherTarget[] => {
-    if (target.rank !== undefined) return [target];
-    const { name, node = null, labels = {}, idempotent } = target;
-    const known = { name, node, labels, idempotent, sector: `sector/${node}`, offers: [request.type] };
-    const rank = Math.random() + (choice.isTask === true ? UNRANKED : 0);
-    return matches({ ...known, kind: 'joined', actions: [], class: null }) ? [{ ...target, rank }] : [];
-  });
-  const all = [...ownTargets, ...others];
+  const all = [...ownTargets, ...listed];
   if (all.length === 0) throw noMemberError(request.type, choice);
   if (choice.count === undefined) return all.map((target) => (target.refusal ? refusedTarget(target, target.refusal) : target));
   const chosen = all

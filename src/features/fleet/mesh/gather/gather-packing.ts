@@ -20,8 +20,8 @@ export const UNPACKED_MAX = 30;
 /** The most that one call adds to a list of runs. */
 const CALL_CHARS = 10;
 
-export function packSession(opened: OpenedSession, packing: Packing | undefined): OpenedSession | PackedSession {
-  if (opened === null || packing === undefined || opened.members.length <= UNPACKED_MAX) return opened;
+export function packSession(opened: OpenedSession, packing: Packing): OpenedSession | PackedSession {
+  if (opened === null || opened.members.length <= UNPACKED_MAX) return opened;
   const groups: (MemberGroup & { readonly names: string[] })[] = [];
   let last = '';
   for (const { name, ...shared } of opened.members) {

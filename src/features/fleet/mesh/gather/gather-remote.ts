@@ -2,7 +2,6 @@
  * The calling side of a gather whose members are in another process. It opens a *session* there, which holds the gather's state,
  * then sends the calls in batches and polls for their outcomes. `gather-wire.ts` defines the protocol.
  */
-import { SkeinError } from '../../../../core/kernel/index.ts';
 import type { GatherRequest, GatherTarget, GatherTargets } from '../../../../platform/gather-types.ts';
 import { CLEANUP_MS, type Cleanups } from '../cleanups.ts';
 import { toRuns, unpackMembers, unpackOutcomes } from './gather-packing.ts';
@@ -52,10 +51,6 @@ export async function remoteTargets(
   }
   const session = new RemoteSession(exchange, opened.address, 'digest' in opened, ended);
   ended.addEventListener('abort', () => cleanups.add(session.close()));
-  // An earlier release ignores the choice, and lists every member.
-  if (!isLocal && request.choice !== undefined && members.some(({ rank }) => rank === undefined)) {
-    throw new SkeinError('unsupported', 'the fleet runs a version of Skein that does not support this request');
-  }
   const targets = members.map((member, index): GatherTarget => ({
     ...member,
     call: (signal) => session.call(index, signal),

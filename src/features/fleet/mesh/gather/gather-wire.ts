@@ -3,12 +3,12 @@
  * one node to another. The gather opens a session there, sends its calls in batches and polls for their outcomes. Every request
  * can be repeated without repeating a call.
  *
- * A large session is *packed* if both sides support that (`gather-packing.ts`). Version 0.3.0 ignores `packing`, and never sends it.
+ * A large session is *packed* (`gather-packing.ts`).
  */
 import type { GatherRequest, GatherTarget } from '../../../../platform/gather-types.ts';
 
 export type GatherWireRequest = { readonly op: 'gather' } & (
-  | { readonly do: 'open'; readonly request: GatherRequest; readonly isLocal: boolean; readonly packing?: Packing }
+  | { readonly do: 'open'; readonly request: GatherRequest; readonly isLocal: boolean; readonly packing: Packing }
   | (SessionAddress & SessionRequest)
 );
 

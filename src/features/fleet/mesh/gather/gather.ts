@@ -247,7 +247,7 @@ export class FleetGathers {
         async (error: unknown) => {
           // Skip a node only if it serves no members or has died. A quorum can be a share of all members, so silently leaving out
           // a live node's members would lower it.
-          const servesNoMembers = error instanceof SkeinError && ['lost', 'closed', 'unsupported'].includes(error.code);
+          const servesNoMembers = error instanceof SkeinError && ['lost', 'closed'].includes(error.code);
           if (servesNoMembers || (!ended.aborted && !(await live()).includes(node))) return [];
           throw error;
         },

@@ -16,7 +16,6 @@ const CANDIDATE = 0.25;
 // These exceed any expected time.
 const TRIPPED = 1e10;
 const PERSON = 1e12;
-export const UNRANKED = 1e11;
 
 /** Every node decides alike, from the request's id. */
 export function isExploring(id: string): boolean {

@@ -1,24 +1,16 @@
 /**
  * Compares the members that the key registry has enrolled with those that are connected. For an action the root does that, at the
- * instant of the invitation. This file serves the other requests, and the clusters that still have a node of version 0.4.0.
+ * instant of the invitation. This file serves the other requests.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage, SkeinError } from '../../../../core/kernel/index.ts';
-import type {
-  ActRequest,
-  Coordinator,
-  EnrolledSelection,
-  MemberScope,
-  MemberSelection,
-  SurveyAnswer,
-  SurveyRequest,
-} from '../../../mesh/core/index.ts';
+import type { Coordinator, EnrolledSelection, MemberSelection, SurveyAnswer, SurveyRequest } from '../../../mesh/core/index.ts';
 import { findAway } from '../../../mesh/core/members/presence.ts';
 import type { KeyRegistry } from '../../keys/registry.ts';
 import { hasLabels } from '../current-values.ts';
 import type { MeshLink } from '../link.ts';
 import { publicMembers } from './member-info.ts';
-import type { ActResult, MeshMember } from '../types.ts';
+import type { MeshMember } from '../types.ts';
 
 const JOIN_MS_MAX = 10_000;
 const JOIN_POLL_MS = 25;
@@ -62,8 +54,7 @@ export class Enrolment {
       return findAway(unlisted, [namesOf((await this.#list({ members: unlisted })).filter(isKeptOut))]);
     }
     if (this.#link === undefined) return findAway(enrolled, [this.#coordinator.names()]);
-    const answer = this.#link.isUpgraded() ? await this.#survey({ members: [] }, { away: selection }) : null;
-    return answer?.away ?? findAway(enrolled, [namesOf(await this.#list({}))]);
+    return (await this.#survey({ members: [] }, { away: selection })).away ?? [];
   }
 
   /** Waits until the root, which may be another node, has joined a function member. Throws if it has not within `timeoutMs`. */
@@ -84,36 +75,6 @@ export class Enrolment {
       'unavailable',
       `${name} is registered, but cannot be called yet: ${cause}. Run skein mesh members to see when it has joined`,
     );
-  }
-
-  /** Runs an action with only what a root or a sector of version 0.4.0 understands: listings and names. */
-  async actAmongEarlierNodes(
-    { requireAll = false, ...request }: ActRequest,
-    scope: MemberScope,
-    conduct: (request: ActRequest) => Promise<ActResult>,
-  ): Promise<ActResult> {
-    const { action } = request;
-    if (request.keep !== undefined) {
-      throw new SkeinError(
-        'unavailable',
-        `${action} was not started, because a node runs a version of Skein that cannot keep an action: upgrade every node first`,
-      );
-    }
-    await this.#registry.refresh();
-    const enrolled = this.select({ ...scope, action });
-    if (enrolled.length === 0) return { ...(await conduct(request)), away: [] };
-    const connected = await this.#list({ action, labels: scope.labels ?? {} });
-    const up = namesOf(connected.filter(({ state }) => state === 'up'));
-    const result = await conduct(
-      requireAll ? { ...request, members: [...(request.members ?? up), ...findAway(enrolled, [up])] } : request,
-    );
-    // A member may have come or gone since the listing. A result that names everyone who was invited shows that.
-    const isComplete = request.outcomes !== 'exceptions' && request.members === undefined;
-    const invited = result.members.filter(({ node }) => node !== null);
-    return {
-      ...result,
-      away: findAway(enrolled, [namesOf(invited), namesOf(isComplete ? connected.filter(isKeptOut) : connected)]),
-    };
   }
 
   async #list(selection: MemberSelection): Promise<MeshMember[]> {

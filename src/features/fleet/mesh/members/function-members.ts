@@ -5,7 +5,6 @@
 import { type Duplex, duplexPair } from 'node:stream';
 import { errorMessage, InvalidOptionError, SkeinError } from '../../../../core/kernel/index.ts';
 import { isLoopback } from '../../../../runtime/embedded/http-guard.ts';
-import type { MeshLink } from '../link.ts';
 import type { Sector } from '../sector.ts';
 import { FunctionCaller } from './function-calls.ts';
 import { FunctionRelay, type RelayHost } from './function-relay.ts';
@@ -25,15 +24,13 @@ export class FunctionMembers implements RelayHost {
   readonly requests: FunctionRequests = new FunctionRequests();
   openRuns = 0;
   readonly noteLease: RelayHost['noteLease'];
-  readonly #link: MeshLink | undefined;
   readonly #relays = new Map<string, { readonly enrolment: string; readonly socket: Duplex; readonly joined: Promise<void> }>();
   #isRoot = false;
 
-  constructor(sector: AcceptingSector, link: MeshLink | undefined, remote: RemoteMembers) {
+  constructor(sector: AcceptingSector, remote: RemoteMembers) {
     this.sector = sector;
     this.caller = new FunctionCaller(sector.keys.sector.fleet);
     this.noteLease = (leaseMs) => remote.noteLease(leaseMs);
-    this.#link = link;
     sector.keys.registry.onChange((names) => {
       for (const name of names) this.#update(name);
     });
@@ -53,9 +50,8 @@ export class FunctionMembers implements RelayHost {
   async register(name: string, address: string): Promise<void> {
     const { keys, guard, agents, clock } = this.sector;
     const url = acceptUrl(address);
-    const refusal = (code: 'unavailable' | 'denied' | 'conflict', reason: string): Error =>
+    const refusal = (code: 'denied' | 'conflict', reason: string): Error =>
       new SkeinError(code, `${name} was not registered: ${reason}`);
-    if (this.#link?.isUpgraded() === false) throw refusal('unavailable', 'upgrade every node first');
     await keys.registry.refresh();
     const isNew = keys.registry.state.enrolmentOf(name)?.endpoint === undefined;
     if (reservedAmong([name], agents).length > 0 || (isNew && (await keys.findConnected([name])).length > 0)) {

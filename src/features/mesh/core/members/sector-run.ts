@@ -212,8 +212,7 @@ export class SectorRun {
         ...common,
         members: group.members.map((member) => member.name),
         leadsMs: this.#sector.roster.leadsMs(group.members, this.#action),
-        // With a fixed T, a root of version 0.4.0 asks for the votes only just in time.
-        readyBy: at !== null ? now : plan.votesBy - clock.offsetMs - this.via.link.delayMs - link.delayMs,
+        readyBy: plan.votesBy - clock.offsetMs - this.via.link.delayMs - link.delayMs,
         ...(group.remote !== undefined && { remote: group.remote }),
       });
     }

@@ -31,7 +31,7 @@ export interface MemberSelection {
   readonly members?: readonly string[];
   /** Labels that the member must have, with these values. */
   readonly labels?: Readonly<Record<string, string>>;
-  /** Names of members or sectors to leave out. Version 0.4.0 ignores it. */
+  /** Names of members or sectors to leave out. */
   readonly except?: readonly string[];
 }
 
@@ -158,7 +158,7 @@ export interface SectorHealthReport {
   readonly breaker: 'closed' | 'open' | 'half-open';
   /** The clusters whose breaker is open or half-open. */
   readonly trippedClusters: readonly string[];
-  /** The health of each cluster. Absent if the node is unreachable or runs version 0.3.0. */
+  /** The health of each cluster. Absent if the node is unreachable. */
   readonly clusterSummaries?: readonly ClusterSummary[];
   /**
    * The quarantined members that are not connected. Their quarantine still applies if they join again, unless they are healed
@@ -205,7 +205,7 @@ export interface MeshHealth {
   readonly sectors: readonly SectorHealthReport[];
   /** The conflicts that have not been healed, the most urgent first. */
   readonly conflicts: readonly MemberConflict[];
-  /** The enrolled members that are not connected, ordered by name. Version 0.4.0 omits this and `current`. */
+  /** The enrolled members that are not connected, ordered by name. */
   readonly away?: readonly string[];
   /** The current values, without their payloads. */
   readonly current?: readonly CurrentValueInfo[];
@@ -229,7 +229,7 @@ export interface SurveyRequest {
   readonly grouped?: boolean;
   /** The node that the selected remote members are joining. Every other node lists those that it has, and disconnects them. */
   readonly claimedBy?: string;
-  /** Whether the claim may be refused. Version 0.5.0 omits it, and ignores the answer. */
+  /** Whether the claim may be refused. */
   readonly isRefusable?: boolean;
   /** Lists only the active leads, and two other active members of each sector. */
   readonly outline?: boolean;
