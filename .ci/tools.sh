@@ -5,9 +5,6 @@ tools="${XDG_CACHE_HOME:-$HOME/.cache}/skein-ci"
 PATH="$PATH:$tools/only"
 export SKEIN_TEST_MODELS="$tools-models" SKEIN_TEST_DEBIAN="$tools-debian"
 
-# The capabilities with tests that run the installed latest release.
-need_release=(runs watch cluster llm mesh)
-
 # Prints the tools of the gate or of a capability. A name is a Debian package in debian_command, or has an install_ function.
 tools_for() {
   case "$1" in

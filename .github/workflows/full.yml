@@ -25,7 +25,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-          fetch-depth: 0 # the upgrade tests build and run earlier releases
+          fetch-depth: 0 # the rolling upgrade builds the previous release
       - uses: ./.github/actions/machine
         with:
           cache: ${{ matrix.capability }}

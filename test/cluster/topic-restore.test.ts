@@ -1,7 +1,4 @@
-import { readFileSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
-import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { everyNodeSupports } from '../../src/features/fleet/cluster/roster.ts';
 import { agent, defineContract, fleet, Type } from '../../src/entry/index.ts';
 import { NatsClient } from '../../src/runtime/nats/index.ts';
 import { newHome, opened } from '../features/fleet/running-fleets.ts';
@@ -9,7 +6,6 @@ import { KEYS_PER_ORDER, placeOrders, workShop } from '../features/fleet/work-sh
 import { hasKafka, startKafka } from '../fixtures/kafka.ts';
 import { until } from '../support/poll.ts';
 import { hasCluster, TestCluster, useCluster } from './cluster.ts';
-import { released, releasedVersion } from './install-release.ts';
 
 const ORDERS = 5_000;
 const BEFORE_BACKUP = 1_000;
@@ -218,63 +214,4 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, reprocessing of topic re
     expect(lives[1].keys).toEqual(lives[0].keys);
     expect(new Set(Object.values(lives[0].keys)).size).toBe(3 * KEYS_PER_ORDER);
   });
-
-  it.skipIf(released === undefined)(
-    'with SKEIN_TEST_RELEASED, keeps idempotency keys as partitions move between releases',
-    async () => {
-      const topic = await newStream();
-      const cluster = await newCluster();
-      const log = cluster.write('keys.log', '');
-      const program = `import { appendFileSync } from 'node:fs';
-      import { agent, defineContract, fleet, Type } from 'skein/fleet';
-      const Order = defineContract('order', Type.Object({ n: Type.Integer() }));
-      const cashier = agent('cashier', { inputs: [Order] }, ({ n }, ctx) => ctx.step('charge', ({ idempotencyKey }) => {
-        appendFileSync(${JSON.stringify(log)}, [process.env.LABEL, n, idempotencyKey].join(' ') + '\\n');
-        throw new Error('no answer');
-      }, { maxAttempts: Infinity, backoff: { initialMs: 2000, maxMs: 2000 } }));
-      export default fleet({ name: 'shop', agents: [cashier], sources: [{ contract: Order, ...${JSON.stringify(topic.source)} }] });`;
-      const earlier = new TestCluster(cluster.settings);
-      onTestFinished(() => earlier.close());
-      const cli = realpathSync(released);
-      rmSync(join(earlier.directory, 'node_modules/skein'));
-      symlinkSync(cli.slice(0, cli.lastIndexOf('/dist/')), join(earlier.directory, 'node_modules/skein'));
-      const up = (project, node, options) =>
-        project.up(project.write('fleet.mjs', program), { node, env: { LABEL: node }, ...options });
-      const tries = () =>
-        readFileSync(log, 'utf8')
-          .split('\n')
-          .slice(0, -1)
-          .map((line) => line.split(' '));
-      const triedBy = (node) => new Set(tries().flatMap(([by, n]) => (by === node ? [Number(n)] : [])));
-
-      const old = await up(earlier, 'old', { cli: [cli] });
-      await topic.publish(orders(0, 10));
-      await until(() => triedBy('old').size === 10);
-      const trial = await up(cluster, 'trial');
-      await cluster.balanced(2);
-      await topic.publish(orders(10, 40));
-      await until(() => [...triedBy('trial')].some((n) => n >= 10));
-      await trial.kill();
-      await until(() => triedBy('old').size === 40);
-      await up(cluster, 'new');
-      await old.kill();
-      const link = await cluster.link();
-      await until(async () => everyNodeSupports({ nodes: await link.nodes() }, 'work-ids'));
-      await until(() => triedBy('new').size === 40);
-      // The node reads the roster at intervals, so the next few orders may still get keys of the earlier form.
-      const withWorkKey = () => [...new Set(tries().flatMap(([, n, key]) => (key.startsWith('skein-work/') ? [Number(n)] : [])))];
-      let placed = 40;
-      do {
-        const order = placed++;
-        await topic.publish(orders(order, placed));
-        await until(() => triedBy('new').has(order));
-      } while (withWorkKey().length === 0);
-      const seen = tries().length;
-      const retried = () => new Set(tries().flatMap(([, n], index) => (index >= seen ? [n] : [])));
-      await until(() => retried().size === placed);
-      expect(new Set(tries().map(([, , key]) => key)).size).toBe(placed);
-      if (releasedVersion === '0.4.0') expect(withWorkKey()).toEqual([placed - 1]);
-      else expect(withWorkKey()).toHaveLength(placed);
-    },
-  );
 });

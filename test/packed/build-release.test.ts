@@ -46,5 +46,5 @@ it('says how to fetch the history in a shallow clone', () => {
   git('clone', '-q', '--depth=1', `file://${top}`, '../shallow');
   const { status, stderr } = run('../shallow/.ci/build-release');
   expect(status).toBe(1);
-  expect(stderr).toMatch(/release 1\.0\.0.*git fetch --unshallow/);
+  expect(stderr).toMatch(/release 2\.0\.0.*git fetch --unshallow/);
 });

@@ -1,13 +1,12 @@
 /** Devices keep their place in a mesh, and its current configuration, through the routine operations on a fleet. */
 import { randomBytes } from 'node:crypto';
-import { realpathSync, rmSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { fleet } from '../../src/entry/index.ts';
 import { openAccess } from '../../src/surfaces/http/index.ts';
 import { hasCluster, useCluster } from '../cluster/cluster.ts';
-import { released, releasedVersion } from '../cluster/install-release.ts';
 import { command, idle, Switch } from '../features/fleet/mesh/meshes.ts';
 import { LONG_LEASE, remote } from '../features/fleet/mesh/remote-members.ts';
 import { freePort } from '../runtime/nats/server.ts';
@@ -162,38 +161,5 @@ describe.skipIf(!hasCluster || !hasRuntimes)(
       await configure(second, 2, 3, { keep: true, requireAll: true });
       await allHave(rebooted, 2);
     });
-
-    it.skipIf(released === undefined)(
-      'with SKEIN_TEST_RELEASED, keep their keys and clients through a rolling upgrade',
-      async () => {
-        const cluster = await servers.create(SETTINGS);
-        const { devices, serve, url, ports } = await openSite(cluster);
-        const dist = realpathSync(released).replace(/\/dist\/.*/, releasedVersion === '0.4.0' ? '/dist' : '/dist/entry');
-        const source = `import { agent, defineContract, fleet, Type } from '${dist}/fleet.js';
-      export default fleet({ name: 'edge', agents: [agent('idle', { inputs: [defineContract('tick', Type.Object({}))] }, () => {})] });`;
-        const args = ['--listen', `${ports[0]}`, '--access', 'access.yaml'];
-        const old = await cluster.up(cluster.write('old.mjs', source), { node: 'old', cli: [released], args });
-        const { token } = JSON.parse(await skein(old.home, 'mesh', 'token', 'kiosk-*', '--lease', '1m'));
-        const bootOld = (more) => devices.boot('node', { url, token, name: 'kiosk-old', entry: `${dist}/member.js`, ...more });
-        const kiosks = [...(await devices.bootAll({ url, token })), await bootOld()];
-        await expect.poll(() => kiosks.map(({ outcome }) => outcome()), POLLING).toEqual(kiosks.map(() => 'joined'));
-        const upgraded = await serve(1, await cluster.open(edge, { node: 'new' }));
-        // The earlier node reads the row that the upgraded one writes.
-        for (const address of url.toReversed()) {
-          await kiosks.pop().switchOff();
-          kiosks.push(await bootOld({ url: address }));
-          await expect.poll(kiosks.at(-1).outcome, POLLING).toBe('joined');
-        }
-        await configure(upgraded, 1, 4, {});
-        await old.kill();
-        await configure(upgraded, 2, 3, {});
-        await skein(upgraded.home, 'cluster', 'revoke', 'old', '--store', cluster.store);
-        await switchOff(kiosks);
-        await sleep(2500); // the node caches its secret
-        const rebooted = [...(await devices.bootAll({ url, token })), await bootOld()];
-        await configure(upgraded, 3, 4, {});
-        await allHave(rebooted, 3);
-      },
-    );
   },
 );

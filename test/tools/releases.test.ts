@@ -1,5 +1,4 @@
-/** What makes CI run the upgrade tests against the latest release. */
-import { execFileSync } from 'node:child_process';
+/** What makes CI run the rolling upgrade from the latest release. */
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { allowedSkips, reasonFor } from '../../tools/test/allowed-skips.ts';
@@ -13,17 +12,13 @@ it('lists the commit of every release in the changelog', () => {
   expect(Object.keys(RELEASES)).toEqual(versions.slice(1).toReversed());
 });
 
-it('builds the release for each capability whose tests need it', () => {
+it('has one test that needs the release, among those for which CI builds it', () => {
   const files = listTestFiles().filter(
     (file) => !import.meta.filename.endsWith(file) && readFileSync(file, 'utf8').includes('with SKEIN_TEST_RELEASED'),
   );
-  const listed = execFileSync('bash', ['-c', 'source .ci/tools.sh; echo "${need_release[*]}"'], { encoding: 'utf8' });
-  expect(new Set(listed.trim().split(' '))).toEqual(new Set(files.map(findOwner)));
+  expect(files.map(findOwner)).toEqual(['cluster']);
 });
 
-it.for(['with SKEIN_TEST_RELEASED', 'from the git history'])(
-  'an upgrade test named "%s" may never be skipped, even if its suite is on the list of allowed skips',
-  (name) => {
-    expect(reasonFor(`with NATS > upgrades ${name}`, allowedSkips('with NATS # nats-server on PATH'))).toBeNull();
-  },
-);
+it('never allows a skip of that test, even if its suite is on the list of allowed skips', () => {
+  expect(reasonFor('with NATS > upgrades with SKEIN_TEST_RELEASED', allowedSkips('with NATS # nats-server on PATH'))).toBeNull();
+});

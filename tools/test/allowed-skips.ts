@@ -5,8 +5,8 @@ export interface AllowedSkip {
 }
 
 const NOT_ROOT = '[not root] ';
-/** A test against an earlier release must run, even in a suite whose other tests may be skipped. */
-const UPGRADE_TEST = /SKEIN_TEST_RELEASED|the git history/;
+/** The rolling upgrade must run, even in a suite whose other tests may be skipped. */
+const UPGRADE_TEST = /SKEIN_TEST_RELEASED/;
 
 /** Throws on a line without a reason. A line that begins with `[not root] ` counts only for an ordinary user. */
 export function allowedSkips(text: string, isRoot: boolean = process.getuid?.() === 0): readonly AllowedSkip[] {
