@@ -146,7 +146,7 @@ export const LONG: readonly string[] = [
 export const INTEROP_ONLY: readonly string[] = [
   // Matrices of versions, languages and SDKs.
   'test/features/llm/sdk-versions.test.ts',
-  'test/cluster/{chat,mesh}-upgrade.test.ts',
+  'test/cluster/chat-upgrade.test.ts',
   'test/real/{watch-upgrade,same-test-file,member-lifecycle}.test.ts',
   // Long chaos runs.
   'test/chaos/cluster/{faults,failover/failover}.test.ts',

@@ -54,12 +54,6 @@ export interface StartedFleet {
   readonly directory: string;
   /** Resolves once the positions of a source are durable. */
   readonly savePositions: (change: PositionChange) => Promise<unknown>;
-  /** In a cluster: whether a node runs a release whose sources keep their positions at the broker. */
-  readonly hasOlderSources?: () => boolean;
-  /** In a cluster: whether a node runs a release that would give the records of a recreated topic other keys. */
-  readonly hasOlderKeys?: () => boolean;
-  /** In a cluster: whether a node runs a release without the agent `skein-sink`, and with another mapping of Kafka keys. */
-  readonly hasOlderSinks?: () => boolean;
   /** Adds the sources and sinks to the fleet's status, metrics and alerts. */
   readonly monitorConnectors: (monitor: ConnectorMonitor) => void;
   /** In a cluster: whether this node holds the first partition. */

@@ -114,7 +114,6 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       const schedules: ScheduleStore = {
         calls: host.client,
         list: (query) => host.schedules.list(query),
-        isSupported: () => true,
       };
       const served = backlog.then(async (one) => ({ ...(await host.flow), ...one.served, ...users, answerToken, schedules }));
       const server = new CommandServer(definition, directory, served, host.log, mesh, flags);

@@ -1,7 +1,7 @@
 /** Answers the requests for schedules in the fleet's process, where its own definition decides what can be scheduled. */
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import type { AsyncHandlers } from '../../../platform/ask.ts';
-import { notUpgraded, requireUser } from '../engine/client/user-addresses.ts';
+import { requireUser } from '../engine/client/user-addresses.ts';
 import { namedUser } from '../engine/core/index.ts';
 import { acceptPayload } from '../engine/storage/payloads.ts';
 import type { AgentCalls } from '../mesh/gather/gather-agents.ts';
@@ -17,8 +17,6 @@ const STATUS_SCHEDULES = 10;
 export interface ScheduleStore {
   readonly calls: Promise<AgentCalls>;
   readonly list: (query: ScheduleQuery) => Promise<SchedulePage>;
-  /** False while a node of the cluster runs a release without them. */
-  readonly isSupported: () => boolean;
 }
 
 export function scheduleHandlers(
@@ -33,7 +31,6 @@ export function scheduleHandlers(
       if (user === undefined && definition.timetables.some((timetable) => timetable.name === name)) {
         throw new InvalidOptionError(`the schedule ${name} is defined in the fleet's code, so only new code can change it`);
       }
-      if (!store.isSupported()) throw notUpgraded('a schedule cannot be set yet');
       return commandSchedule(await store.calls, { name, user }, change, { token, signal: signal?.() });
     },
   };
@@ -45,7 +42,7 @@ export async function scheduleVitals(definition: FleetDefinition, store: Schedul
 }
 
 async function listSchedules({ timetables }: FleetDefinition, store: ScheduleStore, query: ScheduleQuery): Promise<SchedulePage> {
-  return withDefined(store.isSupported() ? await store.list(query) : { total: 0, items: [] }, timetables, query);
+  return withDefined(await store.list(query), timetables, query);
 }
 
 /** Validates a new schedule, and returns the user whom it belongs to. */

@@ -21,16 +21,10 @@ export async function examineEncryption(options: CheckClusterOptions, fleet: str
         );
         if (counts.length > 0) left.push(`up to ${counts.join(', ')} at ${database.name}`);
       }
-      const earlier = (await link.nodes())
-        .filter((node) => node.features?.includes('encrypted-history') !== true)
-        .map(({ name }) => name);
-      if (earlier.length > 0) {
-        left.push(`the replicas of the nodes of an earlier release (${earlier.join(', ')}), unless they have SKEIN_MEMORY_KEY`);
-      }
       if (left.length === 0) {
         return [{ about, state: 'fit', what: `the fleet ${fleet} has no rows left from before its key`, next: '' }];
       }
-      const next = earlier.length > 0 ? 'upgrade those nodes' : 'keep the nodes running: they encrypt it in the background';
+      const next = 'keep the nodes running: they encrypt it in the background';
       return [{ about, state: 'less', what: `not yet encrypted in the fleet ${fleet}: ${left.join('; ')}`, next }];
     } finally {
       await link.close();

@@ -47,13 +47,7 @@ export interface ClientPlace {
   readonly cluster?: ClusterServices | undefined;
 }
 
-export interface ClusterServices extends Pick<MessageAccess, 'parts' | 'threads'>, Pick<IdLookup, 'byName'> {
-  /** Whether every node supports keys and ids per user. */
-  hasUserAddresses(): boolean;
-  /** Whether every node derives idempotency keys from work ids. Until then no message gets one, since its partition may move. */
-  hasWorkIds(): boolean;
-  hasToolKeys(): boolean;
-}
+export type ClusterServices = Pick<MessageAccess, 'parts' | 'threads'> & Pick<IdLookup, 'byName'>;
 
 export class ClientSender {
   readonly waitingSends: WaitingSends = new WaitingSends();
@@ -77,12 +71,7 @@ export class ClientSender {
     this.#admission = admission;
     this.userBlobs = new UserBlobs(port);
     const findParts: MessageAccess['parts'] = (id, user) => cluster?.parts(id, user) ?? readParts(port, id, user);
-    this.#addresses = new UserAddresses(
-      port,
-      address,
-      () => cluster?.hasUserAddresses() ?? true,
-      plan.agents.some(hasThreads) ? findParts : null,
-    );
+    this.#addresses = new UserAddresses(port, address, () => true, plan.agents.some(hasThreads) ? findParts : null);
     this.#hasUsers = namesUsers(plan);
   }
 
@@ -230,10 +219,10 @@ export class ClientSender {
   }
 
   #optionsWithWorkId(contract: Contract, input: Input): Input['options'] {
-    const { name, cluster } = this.#place;
+    const { name } = this.#place;
     const { to, options } = input;
     const workId = inputWorkId(name, contract, input, userOfInput(contract, input));
-    if (workId === undefined || cluster?.hasWorkIds() === false) return options;
+    if (workId === undefined) return options;
     return checkOptionsSize('send', { ...(to !== undefined && { to }), ...options, workId });
   }
 

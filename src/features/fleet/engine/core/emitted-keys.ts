@@ -127,7 +127,7 @@ export class EmittedKeys {
 
   #findRemoteOwner(item: Item, key: string): number | undefined {
     const { partition } = this.#work;
-    if (partition?.hasKeyClaims() !== true) return undefined;
+    if (partition === undefined) return undefined;
     const owner = owningPartition(partition.layout, this.#work.queueFor(item).agent, key);
     return owner === partition.number ? undefined : owner;
   }

@@ -82,10 +82,6 @@ export interface FlowInternals {
    * nothing more is committed.
    */
   readonly isHeld?: (() => boolean) | undefined;
-  /** In a cluster: whether every node can read the progress of dead letters that was moved out of memory. */
-  readonly mayOffload?: (() => boolean) | undefined;
-  /** In a cluster: whether every node can read a step's result that refers to an earlier one. */
-  readonly mayShareValues?: (() => boolean) | undefined;
   /**
    * Runs the handler of a message that is suspected of having crashed the process. Only one such handler runs in the process at a
    * time.
@@ -231,13 +227,7 @@ export function describeFlow(
         holds,
         blobsFor: (user, signal) => client.userBlobs.storeFor(user, signal),
         findRecipient: namesUsers(plan)
-          ? (id, sender) =>
-              findRecipient(
-                options.cluster ?? client.access,
-                options.cluster ?? client.ids,
-                id,
-                options.cluster?.hasUserAddresses() === false ? undefined : sender,
-              )
+          ? (id, sender) => findRecipient(options.cluster ?? client.access, options.cluster ?? client.ids, id, sender)
           : undefined,
         readThreads: (query) => joinSlices((from) => (options.cluster ?? client.access).threads(query, from)),
         extendContext,
@@ -250,10 +240,6 @@ export function describeFlow(
         },
         isolate: options.isolate,
         isHeld: options.isHeld,
-        mayOffload: options.mayOffload,
-        mayShareValues: options.mayShareValues,
-        hasToolKeys: () => options.cluster?.hasToolKeys() ?? true,
-        hasWorkIds: () => options.cluster?.hasWorkIds() ?? true,
       });
 
       const client: FlowClient = new FlowClient(

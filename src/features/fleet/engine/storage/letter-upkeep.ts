@@ -17,17 +17,14 @@ type Request = { readonly do: 'discard'; readonly letter: string } | { readonly 
 export class LetterUpkeep {
   readonly #port: Pick<FlowPort, 'read'>;
   readonly #send: (request: Request) => Promise<void>;
-  readonly #mayOffload: () => boolean;
   /** The retained records written since the last request to offload. It starts below zero, because the first ones stay in memory. */
   #retained = 0;
   /** The running searches for missing letters. An offload waits for them, because a discard finds only records in memory. */
   #searches = 0;
 
-  /** `mayOffload` is false while a node that would not find the offloaded records may take over the partition. */
-  constructor(port: Pick<FlowPort, 'read'>, send: (request: Request) => Promise<void>, mayOffload: () => boolean = () => true) {
+  constructor(port: Pick<FlowPort, 'read'>, send: (request: Request) => Promise<void>) {
     this.#port = port;
     this.#send = send;
-    this.#mayOffload = mayOffload;
   }
 
   onCommitted(writes: readonly RecordWrite[], loaded: boolean): void {
@@ -48,7 +45,7 @@ export class LetterUpkeep {
   }
 
   #offload(): void {
-    if (this.#retained < OFFLOAD_EVERY || this.#searches > 0 || !this.#mayOffload()) return;
+    if (this.#retained < OFFLOAD_EVERY || this.#searches > 0) return;
     for (; this.#retained > 0; this.#retained -= HOT_INPUTS_MAX) this.#send({ do: 'offload' }).catch(() => {});
     this.#retained = 0;
   }

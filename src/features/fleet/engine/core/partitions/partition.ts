@@ -20,8 +20,6 @@ export interface PartitionOptions {
   /** Replaces each agent's local concurrency and rate limit. */
   readonly limits: SharedLimits;
   readonly budgets?: SharedBudgets | undefined;
-  /** Whether every node answers a `KeyTransfer`. Default: true. */
-  readonly hasKeyClaims?: (() => boolean) | undefined;
   /**
    * How the process that last held this partition ended:
    * - `survived`: it did not die, and only lost or released the partition.
@@ -38,11 +36,9 @@ export class Partition {
   readonly streams: Streams;
   /** Tracks which partitions have work for each input, so that signals and cancellations reach them. */
   readonly spans: Spans;
-  readonly hasKeyClaims: () => boolean;
   readonly #address: string;
 
-  constructor({ number, layout, hasKeyClaims = () => true }: PartitionOptions, address: string) {
-    this.hasKeyClaims = hasKeyClaims;
+  constructor({ number, layout }: PartitionOptions, address: string) {
     this.number = number;
     this.layout = layout;
     this.streams = new Streams(layout.count);
