@@ -9,14 +9,7 @@ import { checkArgument, checkOptions, is, errorMessage, type OptionRule } from '
 import type { ApprovalRequest } from '../fleet/engine/approvals/approval-store.ts';
 import type { AgentContext, Step, StepOptions } from '../fleet/engine/definition/context.ts';
 import { NonRetryableError } from '../fleet/engine/open.ts';
-import {
-  adapters,
-  contextItems,
-  type Decision,
-  DECISION,
-  type DecisionOptions,
-  executions,
-} from '../fleet/engine/execution/run-log.ts';
+import { contextItems, type Decision, DECISION, type DecisionOptions, executions } from '../fleet/engine/execution/run-log.ts';
 import { runInTool } from '../fleet/engine/operations/map-items.ts';
 import { failRunningStep, noteStepInput, reserveInStep, runningStep } from '../fleet/engine/operations/step-runner.ts';
 import {
@@ -45,8 +38,6 @@ import { countingUsage } from './tool-usage.ts';
 
 export { warnOnce };
 export { currentStep, type ToolCall } from './tool-step.ts';
-
-adapters.isLoaded = true;
 
 const SHOWN_OUTPUT_CHARS_MAX = 1_000_000;
 const FREE: TokenPrice = { inputPerMillion: 0, outputPerMillion: 0 };

@@ -23,7 +23,7 @@ export function toolKeys(execution: Execution | undefined): ToolKeys | null {
   if (!runs.has(execution)) {
     const { log, started } = execution;
     const hasCalled = [...log.operations.values()].some((logged) => isDecision(logged) && !started.has(logged.at));
-    const isEnabled = log.patches.has(TOOL_KEYS) || (!hasCalled && execution.hasToolKeys);
+    const isEnabled = log.patches.has(TOOL_KEYS) || !hasCalled;
     if (isEnabled) void mark(execution, TOOL_KEYS);
     runs.set(execution, isEnabled ? new ToolKeys(execution) : null);
   }

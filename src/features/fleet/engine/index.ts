@@ -137,7 +137,6 @@ export {
   type DecisionOptions,
   executions,
   operationsAhead,
-  type adapters,
 } from './execution/run-log.ts';
 export { currentBranch, keepAwaited } from './inference.ts';
 export { findRethrown } from './execution/caught-failures.ts';

@@ -152,7 +152,6 @@ export function memoryMethods(
       const item = `${address.slice(address.indexOf('/') + 1)}/${ctx.message.id}`;
       const { user } = ctx.message;
       beforeCommit(async () => {
-        if (rootStore.untilSupported !== undefined) await rootStore.untilSupported(request, ctx.signal);
         const { pending } = rootStore.of?.(address) ?? rootStore;
         // The store recognises the agent's own scope only by its short name.
         const scope = request.scope === `agent/${address.slice(address.indexOf('/') + 1)}` && { scope: 'agent' };

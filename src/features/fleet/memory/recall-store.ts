@@ -49,8 +49,6 @@ export interface RecallStore {
    * Stores an entry once per idempotency key, and returns its id. `since` is the time at which the handler committed the request.
    */
   learn(request: memory.LearnRequest | Promise<memory.LearnRequest>, caller: Caller, since: number): Promise<string>;
-  /** In a cluster: waits until any node that may take over the request can store it. */
-  untilSupported?(request: memory.LearnRequest, signal: AbortSignal): Promise<void>;
   /** Revises an entry, or erases it if `revision` is null. Returns false if the caller cannot see such an entry. */
   change(id: string, revision: memory.Revision | null, caller: Caller): Promise<boolean>;
   verify(id: string, verification: Verification, caller: Caller): Promise<void>;

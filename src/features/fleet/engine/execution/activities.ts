@@ -82,12 +82,6 @@ interface Hooks extends Pick<
   readonly confirmReservation?: ((agent: FlowAgent, ceiling?: Spend) => Promise<boolean>) | undefined;
   /** In a cluster: whether this node still holds the partition's lease. */
   readonly isHeld?: (() => boolean) | undefined;
-  /** In a cluster: whether every node can read the progress of dead letters that was moved out of memory. */
-  readonly mayOffload?: (() => boolean) | undefined;
-  /** In a cluster: whether every node can read a step's result that refers to an earlier one. */
-  readonly mayShareValues?: (() => boolean) | undefined;
-  readonly hasToolKeys: FlowServices['hasToolKeys'];
-  readonly hasWorkIds: FlowServices['hasWorkIds'];
   /**
    * In a cluster: runs a handler whose message is suspected of crashing the process. It holds a node-wide lock, so that only one
    * suspect runs at a time and a crash can be attributed.
@@ -163,9 +157,6 @@ export class FlowActivities {
       // Only the port of a simulation has no `traceSource`, and only a fleet has an agent that offers `TOOL_TYPE`.
       isSimulated: port.traceSource === undefined,
       hasEncrypted,
-      mayShareValues: hooks.mayShareValues ?? (() => true),
-      hasToolKeys: hooks.hasToolKeys,
-      hasWorkIds: hooks.hasWorkIds,
       isFleet: offered.has(TOOL_TYPE),
       holds: hooks.holds,
       findRecipient: hooks.findRecipient,
@@ -186,7 +177,7 @@ export class FlowActivities {
 
     this.#port = port;
     this.#writers = new StreamWriters(port, (key, write, chars, onSend) => this.#send({ key, run: 0, ...write }, chars, onSend));
-    this.#letters = new LetterUpkeep(port, (request) => this.#send({ key: '', run: 0, ...request }, 0), hooks.mayOffload);
+    this.#letters = new LetterUpkeep(port, (request) => this.#send({ key: '', run: 0, ...request }, 0));
     this.#blobsFor = hooks.blobsFor;
     this.#isolate = hooks.isolate;
     this.#isHeld = hooks.isHeld;

@@ -42,7 +42,6 @@ export interface ExecutionOptions {
    * from its name.
    */
   readonly isNamed: boolean;
-  readonly hasToolKeys: boolean;
   readonly idempotencyKey: string;
   readonly pause: Pause;
   /** Compares an operation with its stored form. See `replay-check.ts`. */

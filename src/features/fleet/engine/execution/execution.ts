@@ -136,10 +136,6 @@ export class Execution {
     return this.#options.canSuspend;
   }
 
-  get hasToolKeys(): boolean {
-    return this.#options.hasToolKeys;
-  }
-
   /** Makes the operations that start from now on unordered (see `operation-order.ts`), or with undefined ends that. */
   matchByName(which: Unordered | undefined): void {
     this.order.unordered = which;

@@ -202,7 +202,6 @@ class HandlerRun implements SuspendedRun {
     const execution: Execution = new Execution(this.#link, io.signal, {
       handler: agent.handler,
       canSuspend,
-      hasToolKeys: flow?.hasToolKeys() === true,
       isNamed: payload.named === true,
       idempotencyKey,
       pause,
@@ -519,7 +518,7 @@ class HandlerRun implements SuspendedRun {
     const declared = says.find(({ type }) => type === contract.type);
     if (declared === undefined) throw new InvalidDataError(findUndeclared(this.#plan, contract.type)!);
     const accepted = acceptPayload(data, `the ${contract.type} emitted by ${name}`, declared);
-    const isChosen = contract.workId !== undefined && this.#environment.flow?.hasWorkIds() === true;
+    const isChosen = contract.workId !== undefined && this.#environment.flow !== undefined;
     const workId = isChosen ? contract.workId : this.#causedWork?.next('emit', declared, [accepted])[0];
     this.#emitted.push({
       contract: declared,

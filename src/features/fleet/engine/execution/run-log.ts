@@ -22,9 +22,6 @@ export const executions: WeakMap<object, Execution> = new WeakMap();
 /** By the context of an item of `ctx.map`. */
 export const contextItems: WeakMap<object, MapItem> = new WeakMap();
 
-/** Whether this process has loaded an LLM adapter. Any handler may then write a step log that release 0.4.0 cannot replay. */
-export const adapters: { isLoaded: boolean } = { isLoaded: false };
-
 type Context = Pick<AgentContext, 'message'>;
 
 /** The name of an authorization that its data identifies. The hash tells parallel calls of one tool apart. */

@@ -57,12 +57,6 @@ export interface FlowServices {
   readonly isFleet: boolean;
   /** Whether any contract of the flow has encrypted fields. */
   readonly hasEncrypted: boolean;
-  /** Whether a step's result may refer to a value that an earlier step stored. */
-  readonly mayShareValues: () => boolean;
-  /** Whether new work may get a work id. */
-  readonly hasWorkIds: () => boolean;
-  /** Whether every node that may continue a message derives the keys of its tool calls from their input. */
-  readonly hasToolKeys: () => boolean;
   readonly replayRules: ReplayRules;
   readonly parseStoredInputs: boolean | undefined;
   readonly transactionOwner: TransactionOwner;

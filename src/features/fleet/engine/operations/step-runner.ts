@@ -431,7 +431,7 @@ export class StepRunner {
     if (result !== null && !textStaysInline(result)) {
       stored = await storePayload(environment.blobs, result, description);
       chars = 0;
-    } else if (result !== null && flow?.mayShareValues() === true) {
+    } else if (result !== null && flow !== undefined) {
       stored = execution.log.values.share(result);
     }
 
