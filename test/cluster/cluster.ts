@@ -34,12 +34,6 @@ export const SKEIN = [BIN];
 
 export const hasCluster = hasPostgres && hasNats;
 
-/**
- * Call it in a test that opens a fleet beside a node of 0.4.0 or earlier. An earlier test file of this worker may have loaded an LLM
- * adapter, and a node in such a process takes no partition until that node has left.
- */
-export function ignoreLoadedAdapters() {}
-
 /** A file needs `ownServers` if it stops them, or uses what all databases share, such as roles, settings, sessions or streams. */
 export function useCluster({ ownServers = false } = {}) {
   const kept = [];

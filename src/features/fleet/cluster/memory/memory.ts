@@ -24,7 +24,6 @@ import { recordPath } from '../node-record.ts';
 import { trackReplicaPosition } from './replica-position.ts';
 import { regionalMemory } from '../regions/memory.ts';
 import type { OwnRegion } from '../regions/start.ts';
-import { everyNodeSupports } from '../roster.ts';
 import { encryptReplica } from '../security/replica-key.ts';
 import type { ClusterNode, FleetSettings, NodePlugin } from '../types.ts';
 
@@ -172,7 +171,7 @@ async function startReplica(
         // Write the operations behind these results to PostgreSQL first. After a failover, another node must be able to read the
         // ids.
         await opened.flushStore();
-        return everyNodeSupports(node.view, 'weighted-recall') ? matches : matches.map(({ id }) => ({ id }));
+        return matches;
       }, caller.signal),
     userRecords: (caller) => retryDuringOutage(() => replica.userRecords(caller), caller.signal),
     change: (id, revision, caller) => retryDuringOutage(() => replica.change(id, revision, caller), caller.signal),
