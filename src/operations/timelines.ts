@@ -10,6 +10,7 @@ import type { Deployment } from './deployment.ts';
 import { readTimeline, requireFleet } from './history.ts';
 import { searchMessages } from './message-search.ts';
 import type { Explained } from './types.ts';
+import { unlinkedCallNotes } from '../migrations/features/fleet/inspect/unlinked-calls.ts';
 
 const CANDIDATES_MAX = 200;
 /** How many earlier messages are read for one prompt. */
@@ -146,9 +147,7 @@ function earlierMessages(
       for (const { id } of page.items) {
         if (seen.size < seen.add(id).size) {
           const events = (await readHistory(source, outline, id))?.events ?? [];
-          if (events.some(({ model, input }) => model !== undefined && model.link === undefined && input !== undefined)) {
-            notes.add('Version 0.3.0 recorded earlier calls, without the hashes that would prove them a part of this prompt.');
-          }
+          for (const note of unlinkedCallNotes(events)) notes.add(note);
           yield events;
         }
       }

@@ -94,24 +94,19 @@ export async function commandLetters(
   const outcomes: Outcome<DeadLetterDone>[] = [];
   const done = { ok: true, value: action === 'retry' ? 'handed-in' : 'dropped' } as const;
   const common = { action, person: person ?? null, from: from ?? null };
-  for (let keysMax = COMMAND_KEYS_MAX; outcomes.length < keys.length;) {
+  while (outcomes.length < keys.length) {
     let chars = 0;
     const some = keys
-      .slice(outcomes.length, outcomes.length + keysMax)
+      .slice(outcomes.length, outcomes.length + COMMAND_KEYS_MAX)
       .filter(({ length }, i) => (chars += length) <= COMMAND_CHARS_MAX || i === 0);
     const isSingle = some.length === 1;
     const answer = await ask(
       isSingle ? { verb: 'dead-letter', key: some[0]!, ...common } : { verb: 'dead-letters', keys: some, ...common },
     );
     if (typeof answer === 'string') break;
-    // A host of an earlier release takes one letter at a time.
-    if (!answer.ok && !isSingle && answer.detail.includes('unknown command')) {
-      keysMax = 1;
-    } else {
-      for (const [i, key] of some.entries()) {
-        const error = answer.ok ? ((answer['errors'] as readonly (string | null)[] | undefined)?.[i] ?? null) : answer.detail;
-        outcomes.push(error === null ? done : refuse({ kind: 'refused', what: error, next: next(key) }));
-      }
+    for (const [i, key] of some.entries()) {
+      const error = answer.ok ? ((answer['errors'] as readonly (string | null)[] | undefined)?.[i] ?? null) : answer.detail;
+      outcomes.push(error === null ? done : refuse({ kind: 'refused', what: error, next: next(key) }));
     }
   }
   return outcomes;

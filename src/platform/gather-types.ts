@@ -104,7 +104,7 @@ export interface GatherResult<R = unknown> {
   readonly failures: readonly GatherFailure[];
   /** The names of the members that had not answered when the gather ended. Their calls were aborted. */
   readonly unanswered: readonly string[];
-  /** The selected enrolled members that were not connected, and so not invited. Only a fleet later than version 0.4.0 reports it. */
+  /** The selected enrolled members that were not connected, and so not invited. Only a fleet reports it. */
   readonly away?: readonly string[];
   /** The number of extra calls that hedging made. */
   readonly hedges: number;

@@ -30,7 +30,7 @@ export class DeadLetters {
   readonly index: LetterIndex = new LetterIndex();
   /** The keys in `DEAD_MARK_TABLE`. */
   readonly marked: Set<string> = new Set();
-  /** True until the letters of an earlier release are indexed. */
+  /** True while `indexLetters` builds the index. */
   isIndexing = false;
   /** The number of letters in the store, if it was counted since the last change. `changes` counts those changes. */
   total: number | null = null;
@@ -75,11 +75,8 @@ export class DeadLetters {
   findTampering(letter: host.DeadLetter, findLedgerEntry: (key: string) => Json | null): Refusal | null {
     const { key, kind } = letter;
     const entry = (this.#recent.get(key) ?? findLedgerEntry(key)) as Partial<Record<string, Json>> | null;
-    // Compare only the fields that the entry has, because earlier versions of Skein wrote fewer.
-    const differs = Object.entries(attestedFields(letter)).filter(
-      ([name, value]) => entry?.[name] !== undefined && entry[name] !== value,
-    );
-    if (entry?.['sha256'] !== undefined && differs.length === 0 && key.startsWith(`${kind}/`)) return null;
+    const differs = Object.entries(attestedFields(letter)).filter(([name, value]) => entry?.[name] !== value);
+    if (differs.length === 0 && key.startsWith(`${kind}/`)) return null;
     const what =
       entry === null ? 'the ledger has no entry for it' : `the ledger records a different ${differs[0]?.[0] ?? 'kind'}`;
     return { reason: 'corrupt', detail: `dead letter ${key} was modified in the store (${what}) and cannot be retried: drop it` };

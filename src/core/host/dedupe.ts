@@ -23,7 +23,6 @@ import type { StoredWrite, StoreQuery } from '../ports/index.ts';
 import { type TableOf, recordValue } from '../ports/tables.ts';
 import { hashKey, type KeySecret } from '../structures/key-table.ts';
 import { type Batch, HOST_RECORD_VERSION } from './batch.ts';
-import type { HostTable } from './tables.ts';
 import { type StoredKey, KeyCache } from './key-cache.ts';
 import { isUnexpired, Lookup, Slot } from './key-lookup.ts';
 
@@ -31,16 +30,10 @@ import { isUnexpired, Lookup, Slot } from './key-lookup.ts';
 export const SKEW: Millis = 2000;
 export const KEYS_TABLE = 'seen';
 export const KEYS_STATE_TABLE: TableOf<'seen-state', State> = 'seen-state';
-/**
- * The table of an older storage format (before store layout 4), in which all keys were loaded at startup. Its records are
- * converted after loading.
- */
-export const LEGACY_KEYS_TABLE: TableOf<'dedupe', { key: string; until: Millis; result?: string; agent?: string }> = 'dedupe';
 const KEEP_MIN: Millis = 24 * 60 * 60 * 1000;
 // Four sweeps in a key's shortest lifetime, so a key is deleted at most 6 h after it expires.
 const SWEEP_EVERY: Millis = KEEP_MIN / 4;
 const SWEEP_PAGE = 512;
-const CONVERT_PER_TURN = 1024;
 
 /** Handles the records of a read in a later turn. */
 export type OnRecords = (records: readonly StoredWrite[], now: Millis, batch: Batch) => void;
@@ -58,11 +51,6 @@ interface State {
   /** `sweepAt` is when the next sweep is due. `sweptTo` is the last record that an unfinished sweep has reached, or ''. */
   readonly sweepAt: Millis;
   readonly sweptTo: string;
-  /**
-   * When the last *bare* key expires. Early versions of Skein stored the idempotency key alone (bare). A current key also has the
-   * sender and audience, in a JSON array, so it starts with `["`.
-   */
-  readonly bareUntil: Millis;
 }
 
 export class Dedupe {
@@ -77,49 +65,36 @@ export class Dedupe {
   /** The store had keys when it was opened, so the cache does not know them all. */
   #hasOlderKeys = false;
   #isSweeping = false;
-  /**
-   * Records of `LEGACY_KEYS_TABLE` that still have to be converted. Until then, their slots stay in memory and answer lookups.
-   */
-  readonly #legacy: { readonly record: string; readonly slot: Slot }[] = [];
 
   constructor(options: DedupeOptions) {
     this.#options = options;
     this.#cache = new KeyCache(options.cacheMax);
   }
 
-  /** Must be called before `loadLegacy`. */
+  /** Must be called before any other method. */
   loadState(value: Json): void {
     this.#state = recordValue(KEYS_STATE_TABLE, value);
     this.#hasOlderKeys = true;
   }
 
-  loadLegacy(record: string, value: Json, now: Millis, batch: Batch): void {
-    const { key, until, result = null, agent = null } = recordValue(LEGACY_KEYS_TABLE, value);
-    this.#hasOlderKeys = true;
-    const state = this.#ensureState(until, batch);
-    if (!key.startsWith('["') && until > state.bareUntil) this.#saveState({ ...state, bareUntil: until }, batch);
-
-    // An agent's keys are converted at once, because the agent may move at any time, and its keys are then read from the store.
-    if (agent !== null) {
-      this.inherit({ key, until, result }, agent, now, batch);
-      return remove(LEGACY_KEYS_TABLE, record, batch);
-    }
-
-    const name = this.#recordKey(key);
-    const slot = this.#slots.get(name) ?? new Slot(name, null);
-    if (!isUnexpired(slot.kept, until)) slot.kept = { until, result };
-    slot.users += 1;
-    this.#slots.set(name, slot);
-    this.#legacy.push({ record, slot });
+  /** Starts to look up whether a message was handled before. `identityKey` includes the sender and the audience. */
+  lookUp(identityKey: string): Lookup {
+    return new Lookup(identityKey, this.#acquireSlot(identityKey));
   }
 
-  /**
-   * Starts to look up whether a message was handled before. `identityKey` is the full deduplication key, which includes the
-   * sender and audience. `idempotencyKey` alone is looked up too while bare keys may exist.
-   */
-  lookUp(identityKey: string, idempotencyKey: string, now: Millis): Lookup {
-    const mayBeBare = this.#state !== null && now < this.#state.bareUntil && !idempotencyKey.startsWith('["');
-    return new Lookup(identityKey, this.#acquireSlot(identityKey), mayBeBare ? this.#acquireSlot(idempotencyKey) : null);
+  /** Answers the lookups of a key from memory, until `storePinned` has written it. */
+  pin(identityKey: string, kept: StoredKey): Slot {
+    const name = this.#recordKey(identityKey);
+    const slot = this.#slots.get(name) ?? new Slot(name, null);
+    if (!isUnexpired(slot.kept, kept.until)) slot.kept = kept;
+    slot.users += 1;
+    this.#slots.set(name, slot);
+    return slot;
+  }
+
+  storePinned(slot: Slot, now: Millis, batch: Batch): void {
+    if (isUnexpired(slot.kept, now)) this.#write(slot.name, slot.kept!, batch);
+    this.#releaseSlot(slot);
   }
 
   /** Records that the message was handled. Release the lookup once the batch is durable. */
@@ -138,10 +113,9 @@ export class Dedupe {
   }
 
   /** Ends a lookup. `wasTaken` means that `recordHandled` was called with it, and that its write is now durable. */
-  release({ slot, bare }: Lookup, wasTaken: boolean): void {
+  release({ slot }: Lookup, wasTaken: boolean): void {
     if (wasTaken) slot.isPending = false;
     this.#releaseSlot(slot);
-    if (bare !== null) this.#releaseSlot(bare);
   }
 
   /** Stores a key from another host, when its agent moves from that host to this one. */
@@ -188,18 +162,9 @@ export class Dedupe {
     }
   }
 
-  /** One bounded step of converting legacy keys and deleting expired ones. True if it needs another turn. */
-  maintain(now: Millis, batch: Batch): boolean {
-    if (this.#legacy.length > 0) {
-      for (const { record, slot } of this.#legacy.splice(-CONVERT_PER_TURN)) {
-        remove(LEGACY_KEYS_TABLE, record, batch);
-        if (isUnexpired(slot.kept, now)) this.#write(slot.name, slot.kept!, batch);
-        this.#releaseSlot(slot);
-      }
-      return true;
-    }
+  /** Starts to delete expired keys, if that is due. */
+  sweepIfDue(now: Millis): void {
     if (!this.#isSweeping && this.#state !== null && now >= this.#state.sweepAt) this.#sweep(this.#state.sweptTo);
-    return false;
   }
 
   #sweep(after: string): void {
@@ -208,7 +173,7 @@ export class Dedupe {
       { room: host.HOST_ACTOR, table: KEYS_TABLE, prefix: '', after, limit: SWEEP_PAGE },
       (records, now, batch) => {
         const expired = records.filter(({ value }) => !isUnexpired(parseStoredKey(value), now));
-        for (const { key } of expired) remove(KEYS_TABLE, key, batch);
+        for (const { key } of expired) batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, KEYS_TABLE, key, null);
 
         if (records.length < SWEEP_PAGE) {
           this.#isSweeping = false;
@@ -244,22 +209,14 @@ export class Dedupe {
   }
 
   #write(name: string, { until, result }: StoredKey, batch: Batch): void {
-    this.#ensureState(until, batch);
+    // The first sweep is due when the first key expires.
+    if (this.#state === null) this.#saveState({ secret: this.#secrets().text, sweepAt: until, sweptTo: '' }, batch);
     const text = result === null ? `{"until":${until}}` : canonicalJson({ result, until });
     batch.putText(host.HOST_ACTOR, HOST_RECORD_VERSION, KEYS_TABLE, name, text);
   }
 
   #writeForAgent(agent: string, name: string, key: string, { until, result }: StoredKey, batch: Batch): void {
     batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, KEYS_TABLE, `@${this.#recordKey(agent)}${name}`, { key, result, until });
-  }
-
-  /**
-   * Returns the state, and stores an initial state if this is the first key. The first sweep is then due at `until`, when that
-   * key expires.
-   */
-  #ensureState(until: Millis, batch: Batch): State {
-    if (this.#state === null) this.#saveState({ secret: this.#secrets().text, sweepAt: until, sweptTo: '', bareUntil: 0 }, batch);
-    return this.#state!;
   }
 
   #saveState(state: State, batch: Batch): void {
@@ -315,8 +272,4 @@ function base32(words: readonly number[]): string {
 function parseStoredKey(text: string): StoredKey {
   const { until, result = null } = JSON.parse(text) as { until: Millis; result?: string | null };
   return { until, result };
-}
-
-function remove(table: HostTable, key: string, batch: Batch): void {
-  batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, table, key, null);
 }

@@ -297,7 +297,8 @@ export class Host {
     const batch = new Batch(current.cold);
     const clockStepMs = this.#clockSteps.measure(now, clock.monotonic());
     if (clockStepMs !== 0) current.urgent.push({ kind: 'clock', by: clockStepMs });
-    const isMaintaining = current.dedupe.maintain(now, batch);
+    const isMigrating = current.keyMigration.step(now, batch);
+    current.dedupe.sweepIfDue(now);
 
     // Backpressure: an actor that sends to a congested peer is held, and gets only control messages.
     const congested = peers.outbox.actorsSendingTo((audience) => peers.pressured(audience));
@@ -339,7 +340,7 @@ export class Host {
     this.#storeFailures.input = isIsolating ? last : null;
     this.#commits.addOutcomes(batch.finished);
     this.#commits.whenDurable(release);
-    if (current.urgent.length > 0 || hasMore || isMaintaining) this.#scheduleTurn();
+    if (current.urgent.length > 0 || hasMore || isMigrating) this.#scheduleTurn();
     this.#armWake();
   }
 

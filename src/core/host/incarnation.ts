@@ -19,13 +19,14 @@ import type { ColdActorInput, Commit, LocalInput, Actor, StoredWrite, StoreError
 import { READ_RECORDS_MAX } from '../ports/cold-records.ts';
 import { type TableOf, recordValue } from '../ports/tables.ts';
 import type { Envelope, Refusal } from '../protocol/index.ts';
+import { KeyMigration, NUMBERED_KEYS_TABLE } from '../../migrations/core/host/numbered-keys.ts';
 import { ActorSlot } from './actor-slot.ts';
 import { Admission } from './admission.ts';
 import { Batch, HOST_RECORD_VERSION, type ReadOrder } from './batch.ts';
 import { ColdReads } from './cold-reads.ts';
 import type { Commits } from './commits.ts';
 import { DeadLetters, LETTERS } from './dead-letters.ts';
-import { Dedupe, KEYS_STATE_TABLE, KEYS_TABLE, LEGACY_KEYS_TABLE, type OnRecords } from './dedupe.ts';
+import { Dedupe, KEYS_STATE_TABLE, KEYS_TABLE, type OnRecords } from './dedupe.ts';
 import { Delivery } from './delivery.ts';
 import type { EffectAdapter, StoredIntent } from './effects.ts';
 import { type FailureCounts, FAILURES_MAX } from './failure-counts.ts';
@@ -77,6 +78,7 @@ export class Incarnation {
   readonly admission: Admission;
   readonly intake: Intake;
   readonly dedupe: Dedupe;
+  readonly keyMigration: KeyMigration;
   readonly letters: DeadLetters = new DeadLetters((query, onRecords) => this.cold.request(query, onRecords));
   readonly letterRecovery: LetterRecovery;
   readonly peers: Peers;
@@ -114,6 +116,7 @@ export class Incarnation {
       secret: () => options.secret ?? options.seed,
       cacheMax: options.idempotencyKeysMax,
     }));
+    this.keyMigration = new KeyMigration(dedupe);
     const peers = (this.peers = new Peers(options, admission, new Outbox(() => this.#jitter!.unit()), (timer, at) => {
       this.timers.arm(timer, at);
       if (!this.hasEnded) events.onTimerChanged();
@@ -273,8 +276,8 @@ export class Incarnation {
       this.keyFacts.add(key);
     } else if (table === AGENT_TABLE) {
       this.admission.agents.set(key, recordValue(AGENT_TABLE, value));
-    } else if (table === LEGACY_KEYS_TABLE) {
-      this.dedupe.loadLegacy(key, value, now, batch);
+    } else if (table === NUMBERED_KEYS_TABLE) {
+      this.keyMigration.load(key, value, now, batch);
     } else if (table === OUTBOX_TABLE) {
       this.urgent.push(this.#delivery.load(key, recordValue(OUTBOX_TABLE, value)));
     } else if (table === own.DEAD_INDEX_TABLE) {

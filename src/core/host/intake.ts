@@ -139,13 +139,13 @@ export class Intake {
   /**
    * Parks a message if it, or an earlier message, waits for the store. Returns true if the message is now parked.
    */
-  #park(input: Message, now: Millis): boolean {
+  #park(input: Message): boolean {
     if (this.#parked[0] === input) {
       if (this.#readRecords(input)) return true;
       this.#parked.shift();
       return false;
     }
-    input.lookup ??= this.#lookUp(input.envelope, input.outbox !== null, now);
+    input.lookup ??= this.#lookUp(input.envelope, input.outbox !== null);
     if (!this.#readRecords(input) && this.#parked.length === 0 && input.lookup?.isReady !== false) return false;
     this.#parked.push(input);
     return true;
@@ -172,13 +172,13 @@ export class Intake {
   }
 
   /** Starts to look up the message's idempotency key. Returns null if the message needs no deduplication. */
-  #lookUp(envelope: Envelope, isLocal: boolean, now: Millis): Lookup | null {
+  #lookUp(envelope: Envelope, isLocal: boolean): Lookup | null {
     const contract = this.#parts.admission.target(envelope.type)?.contract;
     if (contract?.durability !== 'durable') return null;
     // A local message without an explicit key cannot be duplicated: its outbox record is deleted in the transaction that handles
     // it.
     if (isLocal && contract.idempotency === 'id' && envelope.idempotencyKey === envelope.id) return null;
-    return this.#parts.dedupe.lookUp(messageIdentityKey(contract, envelope), envelope.idempotencyKey, now);
+    return this.#parts.dedupe.lookUp(messageIdentityKey(contract, envelope));
   }
 
   /**
@@ -186,7 +186,7 @@ export class Intake {
    * expiry, a freeze and the policy gate.
    */
   handle(input: Message, now: Millis, batch: Batch): void {
-    if (this.#park(input, now)) return;
+    if (this.#park(input)) return;
     this.#handleReady(input, now, batch);
     if (input.pinned !== null) this.#parts.letters.unpin(input.pinned);
   }
@@ -323,7 +323,7 @@ export class Intake {
     const failure = this.#parts.findFailure(envelope);
     if (failure !== null) return refused('corrupt', `message ${id} made its actor fail and is now a dead letter: ${failure}`);
 
-    const lookup = this.#lookUp(envelope, false, now);
+    const lookup = this.#lookUp(envelope, false);
     const earlier = lookup?.earlier(now) ?? null;
     if (lookup !== null && earlier?.isDurable === true) {
       dedupe.release(lookup, false);

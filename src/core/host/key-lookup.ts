@@ -18,31 +18,26 @@ export class Slot {
   }
 }
 
-/**
- * One message's lookup, from `Dedupe.lookUp` until `Dedupe.release`. `deed` is the message's full deduplication key. `bare` is
- * the slot of the same key in an older storage format, or null if no such key can exist.
- */
+/** One message's lookup, from `Dedupe.lookUp` until `Dedupe.release`. `deed` is the message's full deduplication key. */
 export class Lookup {
   readonly deed: string;
   readonly slot: Slot;
-  readonly bare: Slot | null;
 
-  constructor(deed: string, slot: Slot, bare: Slot | null) {
+  constructor(deed: string, slot: Slot) {
     this.deed = deed;
     this.slot = slot;
-    this.bare = bare;
   }
 
   get isReady(): boolean {
-    return this.slot.kept !== undefined && (this.bare === null || this.bare.kept !== undefined);
+    return this.slot.kept !== undefined;
   }
 
   /** The result of the earlier message with this key, or null if none is known. */
   earlier(now: Millis): { readonly result: Json; readonly isDurable: boolean } | null {
-    const slot = this.bare === null || isUnexpired(this.slot.kept, now) ? this.slot : this.bare;
-    if (!isUnexpired(slot.kept, now)) return null;
-    const { result } = slot.kept!;
-    return { result: result === null ? null : (JSON.parse(result) as Json), isDurable: !slot.isPending };
+    const { kept, isPending } = this.slot;
+    if (!isUnexpired(kept, now)) return null;
+    const { result } = kept!;
+    return { result: result === null ? null : (JSON.parse(result) as Json), isDurable: !isPending };
   }
 }
 

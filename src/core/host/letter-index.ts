@@ -12,7 +12,7 @@ export const INVALID_RECORDS_MAX = 4096;
 const INVALID_CHARS_MAX = 64 * 1024 * 1024;
 
 export class LetterIndex {
-  /** Null for a store whose letters were written by a release without this index, or that never had a letter. */
+  /** Null until the index is known to cover every letter. */
   #state: host.DeadIndexState | null = null;
   readonly #entries = new Map<string, host.DeadIndexEntry>();
   /** The keys of the invalid records, oldest first. */

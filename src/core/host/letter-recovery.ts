@@ -1,11 +1,9 @@
-/**
- * The work on dead letters that a host does when it starts: it indexes the letters of an earlier release, and completes the retries
- * and drops that operators requested while it was stopped. Both read the store in pages.
- */
-import { host } from '../contracts/index.ts';
+/** When a host starts, completes the retries and drops of dead letters that operators requested while it was stopped. */
+import type { host } from '../contracts/index.ts';
 import type { Millis } from '../kernel/index.ts';
 import type { StoreQuery } from '../ports/index.ts';
-import { type Batch, HOST_RECORD_VERSION } from './batch.ts';
+import { indexLetters } from '../../migrations/core/host/unindexed-letters.ts';
+import type { Batch } from './batch.ts';
 import { type DeadLetters, LETTERS, parseLetter } from './dead-letters.ts';
 import type { OnRecords } from './dedupe.ts';
 
@@ -15,7 +13,7 @@ type Drop = Exclude<host.DeadMark, 'retry'> & { readonly key: string };
 
 interface RecoveryParts {
   readonly letters: DeadLetters;
-  read(query: StoreQuery, onRecords: OnRecords): void;
+  readonly read: (query: StoreQuery, onRecords: OnRecords) => void;
   retry(letter: host.DeadLetter, now: Millis, batch: Batch): void;
   /** Requests the records that an actor needs for a message. Returns false if it needs none. */
   prefetch(actor: string, message: host.MessageRoute): boolean;
@@ -46,31 +44,17 @@ export class LetterRecovery {
 
   /** Call when the host's records are loaded. `isNew` is true for a store that was never opened before. */
   start(isNew: boolean): void {
-    const { letters } = this.#parts;
+    const { letters, read } = this.#parts;
     letters.index.sort();
-    letters.isIndexing = !isNew && !letters.index.exists;
-    if (letters.isIndexing) this.#index(undefined);
-    else this.#retryNext();
+    if (!isNew) {
+      indexLetters({
+        letters,
+        read,
+        onRetryRequested: (key) => this.loadMark(key, 'retry'),
+        onComplete: () => this.#retryNext(),
+      });
+    }
     this.#dropNext();
-  }
-
-  #index(after: string | undefined): void {
-    const { letters } = this.#parts;
-    this.#parts.read({ ...LETTERS, prefix: '', limit: PAGE, ...(after === undefined ? {} : { after }) }, (records, _, batch) => {
-      for (const record of records) {
-        const letter = parseLetter(record);
-        letters.index.add(letter, record.value.length, batch);
-        if (letter.retry !== true || letters.marked.has(letter.key)) continue;
-        this.loadMark(letter.key, 'retry');
-        batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, host.DEAD_MARK_TABLE, letter.key, 'retry');
-      }
-      if (records.length === PAGE) return this.#index(records.at(-1)!.key);
-
-      letters.isIndexing = false;
-      letters.index.sort();
-      if (after !== undefined || records.length > 0) letters.index.markComplete(batch);
-      this.#retryNext();
-    });
   }
 
   /** A mark stays until its letter changes, so that the retry is repeated after a crash. */

@@ -9,7 +9,7 @@ export const HOST_TABLES = {
   agent: { owner: 'none', reason: 'addresses and epochs of agents' },
   'dead-index': { owner: 'none', reason: 'sizes, hashes and the failures of timers' },
   'dead-mark': { owner: 'none', reason: "an operator's decision to retry or drop a letter" },
-  dedupe: { owner: 'none', reason: 'an earlier format, which loading moves to `seen`' },
+  dedupe: { owner: 'none', reason: 'empty once the migration at open has ended' },
   key: { owner: 'none', reason: 'hashes of signing keys' },
   'peer-outbox': { owner: 'none', reason: "a partition's actors send only to their own host" },
   'peer-tries': { owner: 'none', reason: 'the failed deliveries of `peer-outbox`' },

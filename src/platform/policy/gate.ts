@@ -160,6 +160,6 @@ const UNTRUSTED: SelectiveGate = {
 /** Whether this is one of Skein's built-in contracts. */
 const isBuiltIn = ({ type, hash }: Contract): boolean => CATALOGUE.some(([, own]) => own.type === type && own.hash === hash);
 
-/** Whether a built-in contract replaces a version from an earlier Skein release. Such an upgrade needs no new review. */
+/** Whether a built-in contract replaces the version that was reviewed. That needs no new review. */
 const isBuiltInUpgrade = (contract: Contract, reviewed: Contract): boolean =>
   isBuiltIn(contract) && (reviewed.minor < contract.minor || CHANGED_WITHOUT_MINOR.has(reviewed.hash));

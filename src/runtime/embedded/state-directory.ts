@@ -25,7 +25,7 @@ export function createStateDirectory(directory: string): void {
   }
 }
 
-/** Removes other users' access to a directory, which an earlier release may have left open. Skips one that another user owns. */
+/** Removes other users' access to a directory. Skips one that another user owns. */
 export function makePrivate(directory: string): void {
   const { mode, uid } = statSync(directory);
   if ((mode & 0o077) === 0 || uid !== process.getuid?.()) return;

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import { agent, connectFleet, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../src/entry/index.ts';
-import { openPartitions } from './partition/partitions.ts';
 import { runCli } from './places.ts';
 import { newHome, opened } from './running-fleets.ts';
 import { Echo, Hold, Reply, shop, userNamespaceTests } from './user-namespaces.ts';
@@ -137,21 +136,6 @@ describe('an embedded fleet', () => {
       await app.close();
     }
   });
-});
-
-it("during a rolling upgrade to per-user message ids, another user's equal id is refused and repeats are deduplicated", async () => {
-  let isUpgraded = false;
-  const app = await openPartitions(shop(), { hasUserAddresses: () => isUpgraded });
-  const send = (from) => Promise.all(['key', { id: 'x' }].map((how) => app.send(Echo, { from }, how)));
-  const ann = await send('ann');
-  await expect(send('bob')).rejects.toMatchObject({ code: 'unavailable', retryable: true });
-  isUpgraded = true;
-  const bob = await send('bob');
-  expect(await Promise.all([...ann, ...bob].map(({ id }) => app.result(id)))).toEqual(['ann', 'ann', 'bob', 'bob']);
-  for (isUpgraded of [true, false]) {
-    expect(await send('ann')).toEqual(ann);
-    expect(await send('bob')).toEqual(bob);
-  }
 });
 
 it('the CLI refuses a message id that several users have, unless --user selects one', async () => {

@@ -6,16 +6,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { hex, type Id, sha256 } from '../../../src/core/kernel/index.ts';
 import type { Commit, Opened, StoreError } from '../../../src/core/ports/index.ts';
-import {
-  admitMember,
-  type KeyFact,
-  LEDGER_CHAIN_START,
-  ledgerChain,
-  parseNote,
-  revokeKey,
-  SeedSigner,
-  succeedKey,
-} from '../../../src/core/protocol/index.ts';
+import { admitMember, type KeyFact, parseNote, revokeKey, SeedSigner, succeedKey } from '../../../src/core/protocol/index.ts';
 import { MerkleRange } from '../../../src/core/structures/index.ts';
 import { nodeCrypto } from '../../../src/runtime/embedded/crypto/node-crypto.ts';
 import { readEntries, readStore, SqliteStore, verifyLedger, WitnessFile } from '../../../src/runtime/embedded/store/index.ts';
@@ -267,23 +258,6 @@ describe('verifyLedger', () => {
     ]);
   });
 
-  it('reads and continues a ledger that was written as a hash chain, and refuses one that was changed', async () => {
-    asLayout1(path);
-    expect(verifyLedger(path)).toMatchObject({ sound: true, entries: 40, signed: 0 });
-    const store = newStore();
-    await open(store);
-    await commit(store, { sequence: 1, writes: [], entries: [entry(41)] });
-    await close(store);
-    expect(verifyLedger(path)).toMatchObject({ sound: true, entries: 41, signed: 41 });
-    asLayout1(path);
-    change((database) => database.exec(`UPDATE ledger SET body_hash = zeroblob(32) WHERE "index" = 3`));
-    expect(verifyLedger(path).findings[0]).toMatchObject({ index: 3, problem: 'changed' });
-    await expect(open(newStore())).rejects.toMatchObject({
-      code: 'corrupt',
-      message: expect.stringContaining('entry 3') as unknown,
-    });
-  });
-
   it('does not let a host append to a truncated ledger', async () => {
     change((database) => database.exec('DELETE FROM segment WHERE first >= 36'));
     await expect(open(newStore())).rejects.toMatchObject({
@@ -479,7 +453,7 @@ function cutTo(file: string, size: number): void {
   const database = new DatabaseSync(file);
   database.exec(`DELETE FROM segment WHERE first >= ${size}; DELETE FROM checkpoint WHERE size > ${size}`);
   const range = new MerkleRange(sha256);
-  for (const { leaf } of storedEntries(database, 2)) range.append(leaf);
+  for (const { leaf } of storedEntries(database)) range.append(leaf);
   database.prepare('UPDATE host SET ledger_length = ?, ledger_root = ?').run(size, range.root());
   database.close();
 }
@@ -489,32 +463,6 @@ function cutRow(set: string, from = 1): string {
   const one = (column: string, size: number): string => `${column} = substr(${column}, ${(from - 1) * size + 1}, ${size})`;
   const columns = [one('leaves', 32), one('headers', 96), one('body_hashes', 32), one('bodies', 8)].join(', ');
   return `UPDATE segment SET ${set}, ${columns}, ends = x'08000000', nodes = substr(nodes, 1, ${(from - 1) * 32}) WHERE first = 16`;
-}
-
-/** The file as the version before Merkle logs wrote it. */
-function asLayout1(file: string): void {
-  const entries = readEntries(file);
-  const database = new DatabaseSync(file);
-  database.exec(`
-    DROP TABLE checkpoint; DROP TABLE journal; DROP TABLE segment; DROP TABLE result;
-    DROP TABLE archive; DROP TABLE archive_index; DROP TABLE pruning; DROP TABLE ledger_name;
-    DROP TABLE large_value; DROP TABLE large_value_count; ALTER TABLE record DROP COLUMN value_refs;
-    CREATE TABLE ledger (
-      realm TEXT NOT NULL, host TEXT NOT NULL, "index" INTEGER NOT NULL,
-      header BLOB NOT NULL, body_hash BLOB NOT NULL, leaf BLOB NOT NULL, chain BLOB NOT NULL, body BLOB,
-      PRIMARY KEY (realm, host, "index")
-    ) STRICT, WITHOUT ROWID;
-    ALTER TABLE host RENAME COLUMN ledger_root TO ledger_chain;
-    PRAGMA user_version = 1;
-  `);
-  let chain = LEDGER_CHAIN_START;
-  const insert = database.prepare('INSERT INTO ledger VALUES (?, ?, ?, ?, ?, ?, ?, ?)');
-  for (const { index, header, bodyHash, leaf, body } of entries) {
-    chain = ledgerChain(chain, leaf, sha256);
-    insert.run(OWNER.realm, OWNER.host, index, header, bodyHash, leaf, chain, body);
-  }
-  database.prepare('UPDATE host SET ledger_chain = ?').run(chain);
-  database.close();
 }
 
 function mountable(): boolean {

@@ -116,6 +116,6 @@ it('migrates a store of layout 4, whose handlers continue after their stored ste
 
 it('refuses a newer layout and advises an upgrade', async () => {
   sql('PRAGMA user_version = 7');
-  await expect(open()).rejects.toThrow(/has store layout 7, this version reads 1 to 6: use a newer Skein$/);
+  await expect(open()).rejects.toThrow(/has store layout 7, this version reads 3 to 6: use a newer Skein$/);
   expect(sql('PRAGMA user_version')).toEqual([7]);
 });

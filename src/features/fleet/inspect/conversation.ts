@@ -2,10 +2,10 @@
  * Reconstructs the conversation around one model call in a message's timeline, including the earlier calls of its tool loop. An
  * answer that is still being generated is read from the message's stream.
  *
- * Each call records only the end of its prompt, and `prompt-chain.ts` finds the rest. A call of version 0.3.0 has no link to the
- * rest: its `model.earlier` counts the messages before those that it recorded, and `model.thread` identifies its tool loop.
+ * Each call records only the end of its prompt, and `prompt-chain.ts` finds the rest.
  */
 import type { Json } from '../../../core/kernel/index.ts';
+import { readUnlinkedLoop } from '../../../migrations/features/fleet/inspect/unlinked-calls.ts';
 import { CHUNK_TABLE, type StreamEntry } from '../engine/core/index.ts';
 import { type ModelMessage, type ModelPart, modelParts } from '../engine/streams/model-messages.ts';
 import type { TimelineEvent } from './events.ts';
@@ -72,29 +72,17 @@ export async function readConversation(
     return [];
   };
   const head = { model: call.model!.name, streaming: call.status === 'running' };
-  if (call.model!.link !== undefined) {
-    const prompt = await joinPrompt(call, events, earlier?.events ?? null, recorded, async (one) => (await answer(one)).parts);
-    const messages = [...prompt.messages, await answer(call)];
-    if (prompt.earlier > 0 && earlier !== undefined) notes.add(earlier.explainGap());
-    if (!prompt.hasContext) notes.add('The instructions are missing: the call that recorded them was not found.');
-    return { ...head, earlier: prompt.earlier, messages, notes: [...notes] };
+  if (call.model!.link === undefined) {
+    const exchange = async (one: TimelineEvent): Promise<PromptMessage[]> => [...(await recorded(one)), await answer(one)];
+    const loop = await readUnlinkedLoop(events, call, exchange, earlier === undefined ? null : notes);
+    return { ...head, ...loop, notes: [...notes] };
   }
-  const calls = unlinkedLoop(events, call);
-  const exchanges = await Promise.all(calls.map(async (one) => [...(await recorded(one)), await answer(one)]));
-  if (earlier !== undefined && call.input !== undefined && call.model!.earlier > 0) {
-    notes.add('Version 0.3.0 recorded this call without a link to its history, so this may not be its exact prompt.');
-  }
-  return { ...head, earlier: calls[0]!.model!.earlier, messages: exchanges.flat(), notes: [...notes] };
-}
 
-/** The call, and those of its tool loop before it. */
-function unlinkedLoop(events: readonly TimelineEvent[], call: TimelineEvent): TimelineEvent[] {
-  const calls = [call];
-  for (const one of events.slice(0, events.indexOf(call)).toReversed()) {
-    const isSameLoop = one.message === call.message && one.agent === call.agent && one.model?.thread === call.model!.thread;
-    if (isSameLoop && one.status === 'completed' && one.model!.earlier < calls[0]!.model!.earlier) calls.unshift(one);
-  }
-  return calls;
+  const prompt = await joinPrompt(call, events, earlier?.events ?? null, recorded, async (one) => (await answer(one)).parts);
+  const messages = [...prompt.messages, await answer(call)];
+  if (prompt.earlier > 0 && earlier !== undefined) notes.add(earlier.explainGap());
+  if (!prompt.hasContext) notes.add('The instructions are missing: the call that recorded them was not found.');
+  return { ...head, earlier: prompt.earlier, messages, notes: [...notes] };
 }
 
 /**

@@ -255,7 +255,7 @@ export class Timeline {
     const progress = this.#itemProgress(item);
     const kind = step.kind === 'callAll' ? 'call' : step.kind;
     const { tookMs, date } = this.#facts.timings.get(commitScopedKey(fact, `${item} ${step.at}`)) ?? {};
-    // A step starts `tookMs` before it is recorded. Earlier releases recorded no duration, so such a step is assumed to start
+    // A step starts `tookMs` before it is recorded. Without a duration, it is assumed to start
     // when its handler's previous operation ended.
     const start = kind !== 'step' ? at : tookMs === undefined ? progress.since || at : clampToAttemptStart(progress, at - tookMs);
     const fields = {

@@ -168,7 +168,7 @@ export async function addCommits(
   for (const row of rows) {
     const index = indexes.get(rowDigestId(row));
     if (index === undefined) {
-      proof.missing.push('some commits have no digest, because an earlier release wrote them or they were pruned');
+      proof.missing.push('some commits have no digest, because none was written or it was pruned');
       continue;
     }
     const parts = journalParts(row, partition.cipher);

@@ -53,14 +53,13 @@ export async function readSeries(
     intervalMs,
     points: Array.from({ length: slots }, (_, slot) => aggregatePoint(start + slot * intervalMs, bySlot.get(slot) ?? [])),
     total: aggregatePoint(start, changes),
-    notes: [...source.unread, ...(isPartial ? ['Work that an earlier release of Skein did is not in the charts.'] : [])],
+    notes: [...source.unread, ...(isPartial ? ['Work from before the first sample is not in the charts.'] : [])],
   };
 }
 
 /**
  * Returns what each agent (or just the agent `only`) did in each interval, as differences between consecutive samples. For the
- * last interval, the current counters serve as the later sample. `since` is the time at which sampling began: earlier work was
- * done by a release that took no samples.
+ * last interval, the current counters serve as the later sample. `since` is the time at which sampling began.
  */
 async function readChanges(
   partition: PartitionReader,

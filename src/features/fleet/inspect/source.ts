@@ -47,8 +47,8 @@ export interface FleetSource {
 }
 
 /**
- * The stored description of a flow: its agents and the types of their contracts. If an earlier release last opened the flow, only
- * the names of the flow and its agents are present.
+ * The stored description of a flow: its agents and the types of their contracts. Each start rewrites it, and only the
+ * names of the flow and its agents are always present.
  */
 export interface StoredOutline {
   readonly name: string;

@@ -313,7 +313,7 @@ class WaitReader {
     return queue;
   }
 
-  /** An agent's stored limits. Empty if an earlier release last opened the fleet. */
+  /** An agent's stored limits. Empty if the outline has none. */
   #limits(agent: string): Partial<flow.OutlinedLimits> {
     return this.#fleet.outline.agents.find(({ name }) => name === agent) ?? {};
   }

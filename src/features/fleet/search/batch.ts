@@ -13,6 +13,7 @@ import {
   OPEN_POSITION,
   POSITIONS_PER_MS,
 } from '../../../runtime/embedded/store/search/search-tables.ts';
+import { findFailedMessage } from '../../../migrations/features/fleet/search/unnamed-letters.ts';
 import { isFinal, isListed } from '../inspect/rows.ts';
 import type { MessageCommit } from './commits.ts';
 import { type Entry, hashTerm, letterAgent, letterEntry, type Secret, indexTerms } from './entry.ts';
@@ -121,17 +122,8 @@ export class IndexBatch {
 
   #applyFailure(letter: DeadLetter, ended: readonly IndexedRow[]): void {
     const { id: own, entry: failure } = letterEntry(letter);
-    // A dead letter names its message in `resume`, but those of earlier releases lack that field. For them, look for the message
-    // among those that ended in the same commit.
-    const candidates = (letter.resume === undefined ? ended : [])
-      .map(({ id, entry }) => this.#rows.get(`${entry.agent}/${id}`)!)
-      .filter(({ id, entry }) => entry.agent === failure.agent && (entry.correlation ?? id) === failure.correlation)
-      .filter(({ entry }) => entry.state !== 'failed');
-    // Prefer a message that ended without a result, which `apply` has marked as cancelled. If there is none and the letter's
-    // reason is `invalid`, the handler did return, but its result was invalid.
-    const source =
-      candidates.find(({ entry }) => entry.state === 'cancelled') ?? (letter.reason === 'invalid' ? candidates[0] : undefined);
-    const id = source?.id ?? own;
+    const rows = (): IndexedRow[] => ended.map(({ id, entry }) => this.#rows.get(`${entry.agent}/${id}`)!);
+    const id = findFailedMessage(letter, failure, rows) ?? own;
     const item = `${failure.agent}/${id}`;
     const entry = { ...this.#rows.get(item)?.entry, ...failure };
     this.#rows.set(item, { position: this.#nextPosition(), id, letter: letter.key, entry });

@@ -13,9 +13,9 @@ import { dispatchRequest } from '../../../platform/ask.ts';
 import { CALL_AGENT, withUser } from '../engine/core/index.ts';
 import type { Backlog, BacklogRow, QueuedMessage } from '../backlog/table.ts';
 import { eraseInCalledFleets, NOT_CALLED } from './called-fleets.ts';
-import { learnedIds } from './learned.ts';
+import { learnedIds } from '../../../migrations/features/fleet/users/learned.ts';
 import { buildReport } from './report.ts';
-import { mergeTraces, NO_TRACES } from './signals.ts';
+import { mergeTraces } from './signals.ts';
 import type {
   ErasureNote,
   ErasureNotes,
@@ -25,6 +25,7 @@ import type {
   Holders,
   Links,
   Subject,
+  Traces,
   UserErasure,
   UserExport,
   FleetTasks,
@@ -42,7 +43,8 @@ const DATABASE_OUT_OF_REACH =
   "PostgreSQL's write-ahead log and dead rows, until it recycles and vacuums them, and the directories of former nodes and of a migrated fleet";
 
 const CALLED_ELSEWHERE = 'their messages called another fleet or shard, which keeps its own copy';
-const EARLIER_NODE = 'a node runs an earlier version, which may still store large values for them: repeat this after the upgrade';
+
+type TracedSubject = Subject & { readonly traces: Traces };
 
 export interface EraseOptions {
   /** Who requested the erasure, for the ledger. */
@@ -78,14 +80,14 @@ async function runPhases(holders: Holders, erasure: ErasureNote, options: EraseO
   await withdrawSends(requests, holders, erasure);
   const { subject: stopped, open } = await stopWork(requests, partitions, erasure, isRunning ? STOP_MS : 0);
   // A step that is still running must be able to store its result, or its compensation would be lost. So the repeated erasure
-  // collects the blobs. A node of an earlier release answers null.
+  // collects the blobs.
   const collect = { do: 'note', erasure, phase: 'blobs' } as const;
   const recentBlobs = open.length > 0 ? [] : await requests.all(nodes, collect);
   const stoppedAt = Date.now();
   const { subject, gaps } = await addTraces(requests, partitions, stopped);
   // The called fleets come first, because they may still answer this fleet's shard.
   const others = await eraseInCalledFleets(holders, subject, by, via ?? []);
-  const { reader, sender, database } = subject.traces ?? NO_TRACES;
+  const { reader, sender, database } = subject.traces;
   // The memory must know what the history shows before that history is erased.
   const learned = learnedIds(await requests.all(partitions, { do: 'export', subject, only: 'learned' }));
   if (learned.length > 0) await requests.all(nodes, { do: 'note', erasure, learned });
@@ -95,14 +97,13 @@ async function runPhases(holders: Holders, erasure: ErasureNote, options: EraseO
   ]);
   const left = [...new Set([...erased, ...nodeResults, others].flatMap(({ unreached }) => unreached)), ...gaps];
   left.push(...database.filter((name) => !nodeResults.some(({ databases }) => databases?.includes(name))).map(databaseNote));
-  if (recentBlobs.some((one) => one == null)) left.push(EARLIER_NODE);
   const waiting = open.length === 0 ? [] : [openNote(open, isRunning)];
   const blobs = [...new Set([...recentBlobs.flatMap((one) => one ?? []), ...erased.flatMap((one) => one.blobs)])];
   const outcome =
     open.length > 0 || requests.hasFailed(partitions) ? 'open' : left.length + requests.problems.length > 0 ? 'left' : 'erased';
   const finish = { do: 'finish', subject, blobs, stoppedAt, outcome, by } as const;
   const finished = await requests.all(partitions, finish);
-  left.push(...new Set(finished.flatMap((notes) => notes ?? [])));
+  left.push(...new Set(finished.flat()));
   const total = (field: 'records' | 'journaled' | 'entries'): number => erased.reduce((sum, one) => sum + one[field], 0);
   return {
     messages: subject.message.length + [...queued.values()].flat().length,
@@ -110,7 +111,7 @@ async function runPhases(holders: Holders, erasure: ErasureNote, options: EraseO
     journaled: total('journaled'),
     entries: total('entries'),
     memories: new Set(nodeResults.flatMap(({ memories }) => memories)).size,
-    commonMemories: [...new Set(nodeResults.flatMap(({ common = [] }) => common))],
+    commonMemories: [...new Set(nodeResults.flatMap(({ common }) => common))],
     called: others.called,
     unreached: [...waiting, ...requests.problems, ...left, ...describeErasureGaps(holders, subject, via !== undefined)],
     outOfReach: holders.isCluster ? [...OUT_OF_REACH, DATABASE_OUT_OF_REACH] : OUT_OF_REACH,
@@ -143,7 +144,7 @@ export async function exportUser(holders: Holders, id: string): Promise<UserExpo
     user: id,
     report: buildReport(
       stored,
-      parts.flatMap(({ signals = [] }) => signals),
+      parts.flatMap(({ signals }) => signals),
     ),
     ...stored,
     unreached: [
@@ -195,9 +196,9 @@ async function followErasure(
 async function mayBeOtherPerson(holders: Holders, erasure: ErasureNote): Promise<boolean> {
   const requests = new HolderRequests();
   const { user } = erasure;
-  const isCalled = ({ traces = NO_TRACES }: Subject): boolean => traces.caller.length > 0;
+  const isCalled = ({ traces }: TracedSubject): boolean => traces.caller.length > 0;
   const linked = await collectSubject(requests, holders.partitions, erasure, []);
-  // Only the history shows the calls that 0.3.0 accepted.
+  // The index may lack a call that the history shows.
   if (isCalled(linked) || isCalled((await addTraces(requests, holders.partitions, linked)).subject)) return false;
   if (requests.hasFailed(holders.partitions)) throw new Error(requests.problems[0]);
   const memories = await requests.all(holders.nodes, { do: 'export', user });
@@ -258,7 +259,7 @@ async function stopWork(
   partitions: Holders['partitions'],
   erasure: ErasureNote,
   waitMs: number,
-): Promise<{ readonly subject: Subject; readonly open: readonly string[] }> {
+): Promise<{ readonly subject: TracedSubject; readonly open: readonly string[] }> {
   const deadLetterIds = new Set<string>();
   const until = performance.now() + waitMs;
   for (let previousQuietCount = -1; ;) {
@@ -290,7 +291,7 @@ async function collectSubject(
   partitions: Holders['partitions'],
   erasure: ErasureNote,
   extraMessageIds: Iterable<string>,
-): Promise<Subject> {
+): Promise<TracedSubject> {
   const links = await requests.all(partitions, { do: 'links', user: erasure.user });
   const all = (kind: keyof Links): string[] => [...new Set(links.flatMap((one) => one[kind]))];
   const own = new Set([...all('message'), ...extraMessageIds]);
@@ -300,7 +301,7 @@ async function collectSubject(
     cause: all('cause').filter((id) => !own.has(id)),
     state: all('state'),
     agent: all('agent'),
-    traces: mergeTraces(links.flatMap(({ traces }) => traces ?? [])),
+    traces: mergeTraces(links.map(({ traces }) => traces)),
   };
 }
 
@@ -308,16 +309,13 @@ async function collectSubject(
 async function addTraces(
   requests: HolderRequests,
   partitions: Holders['partitions'],
-  subject: Subject,
-): Promise<{ readonly subject: Subject; readonly gaps: readonly string[] }> {
+  subject: TracedSubject,
+): Promise<{ readonly subject: TracedSubject; readonly gaps: readonly string[] }> {
   const found = await requests.all(partitions, { do: 'links', user: subject.user, subject });
-  const traces = mergeTraces([subject.traces ?? NO_TRACES, ...found.flatMap((one) => one.traces ?? [])]);
+  const traces = mergeTraces([subject.traces, ...found.map((one) => one.traces)]);
   const gaps = traces.unclear.map(
     (id) => `a signal or callback for message ${id} has their id, but no known contract says that it is theirs`,
   );
-  if (found.some((one) => one.traces === undefined) && traces.field.some((one) => !one.endsWith('/'))) {
-    gaps.push('a node runs an earlier version, which cannot find their signals: repeat this after the upgrade');
-  }
   return { subject: { ...subject, traces }, gaps };
 }
 
@@ -346,11 +344,7 @@ function openNote(open: readonly string[], isRunning: boolean): string {
 }
 
 /** A fleet that is only called needs no contract that names users, so an erasure that follows from another expects none. */
-function describeErasureGaps(
-  { fields }: Holders,
-  { agent, message, traces = NO_TRACES }: Subject,
-  isFollowUp: boolean,
-): string[] {
+function describeErasureGaps({ fields }: Holders, { agent, message, traces }: TracedSubject, isFollowUp: boolean): string[] {
   if (isFollowUp || Object.keys(fields).length + message.length > 0 || traces.field.some((one) => !one.endsWith('/'))) {
     return agent.filter((name) => name !== CALL_AGENT).map(agentNote);
   }

@@ -20,7 +20,7 @@ export type UserRequest = JobRequest & {
   readonly user: string;
   readonly person?: string | undefined;
   readonly common?: boolean;
-  /** Replaces `user`, which is then empty so that a fleet of release 0.3.0 refuses the request. */
+  /** Replaces `user`, which is then empty. */
   readonly task?: FleetTask;
 };
 

@@ -2,32 +2,25 @@
  * As part of an erasure, removes the copies of payloads that killed commands have left behind: large requests, the
  * attachments of coding agents, and unfinished backups, restores and exports.
  */
-import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { lockFile } from '../../../runtime/embedded/file-lock.ts';
 import { readProcessIdentity } from '../../../runtime/embedded/process-identity.ts';
 import { removeAbandonedDirectories, removeAbandonedFiles } from '../../../runtime/embedded/temporary-files.ts';
+import { removeOwnerlessRequests } from '../../../migrations/features/fleet/users/request-files.ts';
 import { REQUEST_FOLDER } from '../names.ts';
-
-const REQUEST_AGE_MS_MAX = 600_000;
 
 /** Removes the leftovers. Returns a note about each copy that has to stay because a command may still need it. */
 export function removeLeftovers(home: string): string[] {
   removeAbandonedFiles(tmpdir());
-  for (const host of namesIn(join(home, 'hosts'))) removeRequests(join(home, 'hosts', host, REQUEST_FOLDER));
+  for (const host of namesIn(join(home, 'hosts'))) {
+    const folder = join(home, 'hosts', host, REQUEST_FOLDER);
+    removeAbandonedFiles(folder);
+    removeOwnerlessRequests(namesIn(folder).map((name) => join(folder, name)));
+  }
   const kept = removeAbandonedDirectories().map((path) => `a killed coding agent has left files in ${path}: delete them`);
   return [...kept, ...removeBackups(home), ...removeRestore(`${resolve(home)}.restore`)];
-}
-
-function removeRequests(folder: string): void {
-  removeAbandonedFiles(folder);
-  // Earlier releases did not put the process id in the file name, so their files are removed by age.
-  for (const path of namesIn(folder).map((name) => join(folder, name))) {
-    if ((statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0) < Date.now() - REQUEST_AGE_MS_MAX) {
-      rmSync(path, { force: true });
-    }
-  }
 }
 
 function removeBackups(home: string): string[] {

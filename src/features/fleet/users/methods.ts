@@ -47,10 +47,6 @@ function checkDeletion(deletion: ThreadDeletion): ThreadDeletion {
 
 type ForgetOptions = ForgetUserOptions & OnBehalf;
 
-const COMMON_UNSUPPORTED = 'the fleet runs an earlier release, which cannot erase common memories: upgrade it and repeat this';
-const EARLIER_RELEASE =
-  'an earlier release ran the erasure, and misses signals and uncommitted large values: repeat this after the upgrade';
-
 /** `ids.map(app.forgetUser)` passes an index in place of the options. */
 function checkedOptions(options: ForgetOptions | number = {}): ForgetOptions {
   if (typeof options === 'number') return {};
@@ -132,18 +128,7 @@ export function remoteUsers(request: (asked: UserRequest) => Promise<unknown>): 
   };
   return {
     deleteThread: async (deletion) => askRemoteFleet(request, { do: 'delete-thread', deletion: checkDeletion(deletion) }),
-    async forgetUser(user, given) {
-      const options = checkedOptions(given);
-      const erasure = await ask<Omit<UserErasure, 'commonMemories'> & Partial<UserErasure>>(
-        'forget-user',
-        'forgetUser',
-        user,
-        options,
-      );
-      // The result of an earlier release lacks `commonMemories`. That release ignores `common`, and does not report what it misses.
-      const gaps = erasure.commonMemories === undefined ? [options.common === true ? COMMON_UNSUPPORTED : EARLIER_RELEASE] : [];
-      return { commonMemories: [], ...erasure, unreached: [...erasure.unreached, ...gaps] };
-    },
+    forgetUser: async (user, options) => ask<UserErasure>('forget-user', 'forgetUser', user, checkedOptions(options)),
     exportUser: (user) => ask<UserExport>('export-user', 'exportUser', user),
   };
 }

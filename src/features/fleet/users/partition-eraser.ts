@@ -38,7 +38,7 @@ import {
 import type { StoredOutline } from '../inspect/source.ts';
 import type { Ending } from '../engine/core/handlers/steps.ts';
 import { ERASURE_PREFIX, parseErasureKey, signalFieldKey, tracePrefix } from '../engine/core/retention/user-index.ts';
-import { learnEntries } from './learned.ts';
+import { learnEntries } from '../../../migrations/features/fleet/users/learned.ts';
 import { idsOfContent, idsOfRecord } from './ownership.ts';
 import { exportPartition } from './partition-export.ts';
 import { mergeTraces, NO_TRACES } from './signals.ts';
@@ -199,9 +199,9 @@ class PartitionEraser {
    * notes about blobs that remain.
    */
   async finish({ blobs, stoppedAt, outcome, by }: Omit<PartitionTask<'finish'>, 'do'>): Promise<string[]> {
-    const { user, at, message, cause, state, agent } = this.#subject;
+    const { user, message, cause, state, agent } = this.#subject;
     // A step that is still running may be about to commit one of the user's blobs.
-    const unattributed = await this.#store.sweepBlobs(blobs, stoppedAt ?? at, outcome === 'open' ? undefined : user);
+    const unattributed = await this.#store.sweepBlobs(blobs, stoppedAt, outcome === 'open' ? undefined : user);
     const isComplete = outcome === 'erased' && unattributed === 0;
     await this.#remove(await this.#blobMarks());
     // Purge the deleted data from the store's files.

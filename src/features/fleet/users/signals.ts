@@ -1,7 +1,7 @@
 /**
  * Recognises a user's signals in stored data. A signal is stored with the message that it is sent to, which may be someone
  * else's. It is the user's if its contract names them, or if one of their messages sent it. Every copy of a signal has its name
- * and its data, so this also works for signals that an earlier release stored.
+ * and its data.
  */
 import { flow as contracts } from '../../../core/contracts/index.ts';
 import { canonicalJson, getField, isPlainObject, type Json } from '../../../core/kernel/index.ts';
@@ -43,12 +43,11 @@ export interface SignalCopy {
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** A node of an earlier release leaves out the kinds that it does not know. */
-export function mergeTraces(all: readonly Partial<Traces>[]): Traces {
+export function mergeTraces(all: readonly Traces[]): Traces {
   const kinds = Object.keys(NO_TRACES) as (keyof Traces)[];
   return {
     ...NO_TRACES,
-    ...Object.fromEntries(kinds.map((kind) => [kind, [...new Set(all.flatMap((one) => one[kind] ?? []))]])),
+    ...Object.fromEntries(kinds.map((kind) => [kind, [...new Set(all.flatMap((one) => one[kind]))]])),
   };
 }
 

@@ -7,12 +7,11 @@ import { referencedBlob } from '../../../core/protocol/stored-payload.ts';
 import { asBuffer } from '../../../runtime/embedded/crypto/stream-key.ts';
 import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
 import { type JournalPartContent, partContents } from '../../../runtime/embedded/store/history/journal-parts.ts';
+import { isUntracedCall } from '../../../migrations/features/fleet/users/untraced-calls.ts';
 import { CALL_AGENT, decodeMessageRecord, FLOW_ACTOR, ITEM_TABLE, PAYLOAD_TABLE, USER_TABLE } from '../engine/core/index.ts';
 import type { Completed } from '../engine/core/handlers/run-payload.ts';
 import {
   CALL_KEY_PREFIX,
-  callingUser,
-  isCallerId,
   sentSignalName,
   SIGNAL_FIELD_PREFIX,
   type TraceKind,
@@ -20,7 +19,7 @@ import {
   userPrefix,
 } from '../engine/core/retention/user-index.ts';
 import { loadPayload } from '../engine/storage/payloads.ts';
-import { findEnvelope, idsOfContent, mentionTest } from './ownership.ts';
+import { idsOfContent, mentionTest } from './ownership.ts';
 import { findSignal, NO_TRACES, type SignalCopy, SignalOwners } from './signals.ts';
 import type { Subject, Traces } from './types.ts';
 import { scanRecords } from './user-data.ts';
@@ -115,9 +114,7 @@ class TraceSearch {
   async add(content: JournalPartContent): Promise<void> {
     const [id = ''] = idsOfContent(content);
     if (this.#found.get('reader')?.has(id) === true && spreadsData(content)) this.#note('spreader', id);
-    const envelope = this.#own.has(id) ? findEnvelope(content) : null;
-    const caller = envelope === null ? undefined : callingUser(envelope);
-    if (caller !== undefined && isCallerId(caller, this.#user)) this.#note('caller', 'fleet');
+    if (this.#own.has(id) && isUntracedCall(content, this.#user)) this.#note('caller', 'fleet');
     const signal = findSignal(content);
     if (signal !== null) return this.#addSignal(signal);
     if (!('write' in content) || content.write.value === null) return;

@@ -102,7 +102,7 @@ export interface Subject extends Links {
   readonly at: number;
   /** Whether the common memories that their messages wrote are erased too. */
   readonly common?: boolean;
-  /** Absent if a node of release 0.3.0 coordinates. */
+  /** Absent in the deletion of a chat, which does not follow signals or calls. */
   readonly traces?: Traces;
 }
 
@@ -118,7 +118,7 @@ export type Traces = Readonly<Record<TraceKind | 'field' | 'target' | 'sender' |
 
 export interface PartitionTasks {
   /** Returns `Links` with `traces`. With `subject`, it also searches the history for them. */
-  links(task: { user: string; subject?: Subject }): Links & { readonly traces?: Traces };
+  links(task: { user: string; subject?: Subject }): Links & { readonly traces: Traces };
   /** Records which field of a signal's contract names its user. */
   'signal-contract'(task: { type: string; field: string }): unknown;
   expire(task: ExpiryRequest): unknown;
@@ -130,20 +130,20 @@ export interface PartitionTasks {
   'chat-states'(task: { chat: ChatNote }): ChatState[];
   stop(task: { subject: Subject }): Stopped;
   erase(task: { subject: Subject }): Erased;
-  /** With `only`, the result has only ledger entries. An earlier release ignores it, and returns everything. */
+  /** With `only`, the result has only ledger entries.  */
   export(task: { subject: Subject; only?: 'learned' }): PartitionExport | Pick<PartitionExport, 'entries'>;
   finish(task: {
     subject: Subject;
     blobs: readonly string[];
-    /** When the user's work had stopped. A blob that was stored later is kept. An earlier release leaves it out. */
-    stoppedAt?: number;
+    /** When the user's work had stopped. A blob that was stored later is kept. */
+    stoppedAt: number;
     /**
      * `left` means that some data could not be erased and must be reported again next time. `open` means that the erasure has
      * to be repeated.
      */
     outcome: 'erased' | 'left' | 'open';
     by: string;
-  }): string[] | null;
+  }): string[];
 }
 
 export type PartitionTask<Name extends keyof PartitionTasks = keyof PartitionTasks> = QuestionOf<PartitionTasks, Name, 'do'>;
@@ -231,8 +231,7 @@ export interface ExportedSignal {
 }
 
 export type PartitionExport = Pick<UserExport, 'messages' | 'states' | 'records' | 'inputs' | 'entries' | 'unreached'> & {
-  /** Absent if the partition runs release 0.3.0. */
-  readonly signals?: readonly ExportedSignal[];
+  readonly signals: readonly ExportedSignal[];
 };
 
 /** A state that has turns of a deleted chat. `own` are those that are known to be the user's. */
@@ -240,8 +239,8 @@ export type ChatState = Readonly<{ owner: string; isShared: boolean; own: readon
 
 export interface NodeErased {
   readonly memories: readonly string[];
-  /** The common memories that remain. A node of an earlier release leaves it out. */
-  readonly common?: readonly string[];
+  /** The common memories that remain. */
+  readonly common: readonly string[];
   /** The databases in which it has deleted the user's rows of `ctx.transaction`. */
   readonly databases?: readonly string[];
   readonly unreached: readonly string[];

@@ -4,6 +4,7 @@ import type { AgentContext } from '../../fleet/engine/definition/context.ts';
 import { privateKey } from '../../fleet/engine/core/threads.ts';
 import { anonymousUser } from '../../fleet/engine/core/users.ts';
 import { asFinal } from '../../fleet/engine/failures.ts';
+import { markKeptTurns } from '../../../migrations/features/llm/state-only-turns.ts';
 import type { DurableOptions } from '../durable-calls.ts';
 import { findRefusal } from '../refusal.ts';
 import { toPieces } from './attachments.ts';
@@ -17,8 +18,8 @@ import { publishRefusal, refusalNote, REFUSED_TEXT } from './refused-turn.ts';
 import { RejectedTrials } from './rejected-trials.ts';
 import { warnIfShared } from './shared-chats.ts';
 import { type TurnHooks, turnMessages } from './turn-hooks.ts';
-import { fromItems, type ItemFactory, type Turn, userTag } from './model-view.ts';
-import { questionId, writeEarlier } from './turn-stream.ts';
+import { type ItemFactory, type Turn, userTag } from './model-view.ts';
+import { questionId } from './turn-stream.ts';
 
 /** A turn that compaction has emptied keeps its ids, so that the user can still edit it. Only the newest ones are kept. */
 const EMPTY_TURNS_MAX = 1_000;
@@ -174,16 +175,9 @@ export async function answerTurn<Item, O extends DurableOptions>(
 
   const kept = await compaction.forState(history);
   if (compaction.hasCompacted) ctx.setAttributes({ compacted: true });
-  let next = turns;
-  // The replay of a turn that Skein 0.4.0 has recorded must give the same state.
-  if (name !== undefined || ctx.patched('skein: kept turns')) {
-    // The state may be the only copy of a turn of that release, so the stream gets those turns before they are shortened.
-    const unkept = stored.filter(({ isKept }) => isKept !== true);
-    const isShortened = compaction.hasCompacted || [message, ...(message.unfinished ?? [])].some(({ replaces }) => replaces);
-    if (isShortened && (isOneUser || message.messageId !== undefined)) writeEarlier(ctx, unkept.splice(0).map(fromItems));
-    const remaining = new Set(unkept);
-    next = turns.map((turn) => (remaining.has(turn) ? turn : { ...turn, isKept: true }));
-  }
+  const isShortened = compaction.hasCompacted || [message, ...(message.unfinished ?? [])].some(({ replaces }) => replaces);
+  const mustSave = isShortened && (isOneUser || message.messageId !== undefined);
+  const next = markKeptTurns(ctx, { stored, turns, isPrivate: name !== undefined, mustSave });
   await finished.complete();
   stateCtx.setState(withItems(next, kept));
   return text;

@@ -20,7 +20,7 @@ export interface ChatSummary {
   readonly id: string;
   /** The first 100 characters of its first message. */
   readonly title: string;
-  /** When its last turn began or it was imported, in milliseconds since the epoch. 0 if Skein 0.4.0 has dropped that time. */
+  /** When its last turn began or it was imported, in milliseconds since the epoch. 0 if that time is not stored. */
   readonly updatedAt: number;
 }
 
@@ -147,8 +147,6 @@ async function deleteChat(conversation: Conversation, served: ServedChat, user: 
 }
 
 async function change(fleet: ChatFleet, { contract }: ServedChat, message: StoredMessage): Promise<void> {
-  // A fleet of an earlier release would answer the message. It refuses this request instead.
-  await fleet.readThreads?.({ read: 'stream', agent: contract.name, key: message.chat, id: '' });
   const { id } = await fleet.send(contract, message, {});
   await fleet.stream(id).chunks();
 }

@@ -14,10 +14,10 @@ import type { StreamEntry } from '../../fleet/engine/core/index.ts';
 import { privateKey } from '../../fleet/engine/core/threads.ts';
 import type { ReadThreads, Thread, ThreadDeletion, ThreadMessage } from '../../fleet/engine/storage/thread-queries.ts';
 import type { Flow } from '../../fleet/engine/open.ts';
+import { mayBeTurnOf } from '../../../migrations/features/llm/state-only-turns.ts';
 import { isToolApprovalRequest } from '../durable-calls.ts';
 import { omittedFile } from './attachments.ts';
 import type { ClientResult } from './client-tools.ts';
-import { undefinedIfUnsupported } from './earlier-turns.ts';
 import { chatContract, type ChatMessage, type UnfinishedTurn } from './message.ts';
 import { ownTurns, type Turn, userTag } from './model-view.ts';
 import { messagesInOrder, type OwnThread, readHistory } from './page-history.ts';
@@ -172,9 +172,9 @@ export class Conversation {
     const user = userKey(this.#user);
     const read = async (key: string): Promise<OwnThread> => {
       const query = { read: 'thread', agent: this.#contract.name, key, user, ...options } as const;
-      const thread = (await this.fleet.readThreads?.(query).catch(undefinedIfUnsupported)) as Thread<Turn> | undefined;
+      const thread = (await this.fleet.readThreads?.(query)) as Thread<Turn> | undefined;
       if (thread !== undefined) return { ...thread, key, turns: ownTurns(thread, userTag(key, user), this.#mayHaveSummary) };
-      // The fleet runs an earlier release, or is an application's wrapper with only the public methods.
+      // The fleet is an application's wrapper with only the public methods.
       const messages: ThreadMessage[] = [];
       if (key === this.key) for await (const turn of this.#turns(PAGE_TURNS)) messages.unshift({ ...turn, at: 0 });
       return { key, isShared: false, messages, turns: [] };
@@ -196,9 +196,9 @@ export class Conversation {
     let cursor: string | undefined;
     do {
       const page = await this.fleet.find({ attributes: { chat: this.key }, limit, ...(cursor !== undefined && { cursor }) });
-      // Any sender can set the attribute. Skein 0.3.0 stored no user.
+      // Any sender can set the attribute.
       const own = userKey(this.#user);
-      yield* page.messages.filter(({ type, user = own }) => type === this.#contract.type && user === own);
+      yield* page.messages.filter((turn) => turn.type === this.#contract.type && mayBeTurnOf(turn, own));
       cursor = page.next ?? undefined;
     } while (cursor !== undefined);
   }

@@ -2,8 +2,9 @@
 import type { AgentContext } from '../../fleet/engine/definition/context.ts';
 import { hasMarker } from '../../fleet/engine/execution/run-hooks.ts';
 import { runThreads, type Thread } from '../../fleet/engine/storage/thread-queries.ts';
+import { fromItems } from '../../../migrations/features/llm/state-only-turns.ts';
 import type { ChatMessage } from './message.ts';
-import { fromItems, type ItemFactory, joinTexts, ownTurns, toItems, type Turn, userTag } from './model-view.ts';
+import { type ItemFactory, joinTexts, ownTurns, toItems, type Turn, userTag } from './model-view.ts';
 import { decodeTurn, type PageTurn, questionId, toPageTurn, writeEarlier } from './turn-stream.ts';
 import type { EndState } from './ui-chunks.ts';
 
@@ -37,8 +38,7 @@ export function applyChange<Item>(
 }
 
 /**
- * Copies the user's new turns from the shared chat `name`, to which plain `send` writes, as `forUser` did in Skein 0.4.0. That
- * takes a step only if there are any.
+ * Copies the user's new turns from the shared chat `name`, to which plain `send` writes. That takes a step only if there are any.
  */
 export async function adoptTurns<Item>(
   ctx: AgentContext,
@@ -51,7 +51,7 @@ export async function adoptTurns<Item>(
   const address = { agent: ctx.runtime.name, key: name };
   const user = ctx.message.user!;
   const reading = threads?.read({ read: 'thread', ...address, user, hasAllEntries: true });
-  const thread = reading && (await ctx.busy(reading.catch(undefinedIfUnsupported)));
+  const thread = reading && (await ctx.busy(reading));
   const own = thread === undefined ? [] : ownTurns(thread as Thread<Turn<Item>>, userTag(name, user), mayHaveSummary);
   const fresh = own.slice(own.findLastIndex(({ id }) => id === stored.at(-1)?.adopted) + 1);
   if ((fresh.length === 0 && !hasMarker(ctx, ADOPTION)) || !ctx.patched(ADOPTION)) return [];
@@ -72,9 +72,4 @@ export async function adoptTurns<Item>(
     }
     return copies;
   });
-}
-
-/** For a request that a node of an earlier release does not know. */
-export function undefinedIfUnsupported(error: unknown): undefined {
-  if ((error as { code?: unknown } | null)?.code !== 'unsupported') throw error;
 }

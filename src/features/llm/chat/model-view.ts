@@ -1,12 +1,12 @@
-/** The model's view of a chat, which is the agent's state, and its conversion to and from the messages of a page. */
+/** The model's view of a chat, which is the agent's state, and its conversion from the messages of a page. */
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import type { Thread, ThreadEntry } from '../../fleet/engine/storage/thread-queries.ts';
 import { type ChatFile, omittedFile } from './attachments.ts';
 import type { HistoryFormat } from './compaction-rule.ts';
 import type { LearnedHashes } from './memory.ts';
 import type { ChatMessage } from './message.ts';
-import { asObject, type Fields } from './requests.ts';
-import { type PageTurn, questionId, type UiMessage } from './turn-stream.ts';
+import { asObject } from './requests.ts';
+import type { UiMessage } from './turn-stream.ts';
 import type { UiPart } from './ui-chunks.ts';
 
 export interface Turn<Item = unknown> extends ThreadEntry, Pick<ChatMessage, 'messageId'> {
@@ -73,61 +73,4 @@ export function toItems<Item>(messages: readonly UiMessage[], sdk: ItemFactory<I
     const item = role === 'user' ? sdk.userItem({ chat: '', text, files }) : sdk.format.item(role, text);
     return [JSON.parse(JSON.stringify(item)) as Item];
   });
-}
-
-/** Rebuilds a turn whose stream expired under Skein 0.4.0. It reads the items of both SDKs, because a reader may have neither. */
-export function fromItems(turn: Turn): PageTurn {
-  const question: UiPart[] = [];
-  const answer: UiPart[] = [];
-  for (const item of turn.items.map(asObject)) {
-    const { role, content } = item;
-    if (role === 'system') continue;
-    const pieces = role === undefined ? [item] : Array.isArray(content) ? content.map(asObject) : [{ text: content }];
-    for (const piece of pieces) addPart(role === 'user' ? question : answer, piece);
-  }
-  const messageId = questionId(turn);
-  const messages: UiMessage[] = [
-    { id: messageId, role: 'user', parts: question },
-    { id: turn.id, role: 'assistant', parts: answer },
-  ];
-  return { id: turn.id, messageId, messages: messages.filter(({ parts }) => parts.length > 0) };
-}
-
-function addPart(parts: UiPart[], piece: Fields): void {
-  const { type, callId, toolCallId = callId, name, toolName = name, refusal, text = refusal, filename, audio } = piece;
-  const file =
-    typeof audio === 'string' ? `data:audio/${String(piece.format)};base64,${audio}` : (piece.data ?? piece.image ?? piece.file);
-  if (type === 'tool-call' || type === 'function_call') {
-    parts.push({
-      type: `tool-${String(toolName)}`,
-      toolCallId,
-      state: 'input-available',
-      input: piece.input ?? parseOrKeep(piece.arguments),
-    });
-  } else if (type === 'tool-result' || type === 'function_call_result') {
-    Object.assign(parts.findLast((part) => part.toolCallId === toolCallId) ?? {}, toolOutcome(piece.output, toolCallId));
-  } else if (typeof text === 'string') {
-    parts.push({ type: type === 'reasoning' ? type : 'text', text });
-  } else if (type === 'reasoning' && Array.isArray(piece.content)) {
-    for (const thought of piece.content) addPart(parts, { ...asObject(thought), type });
-  } else if (typeof file === 'string') {
-    const url = file.startsWith('data:') ? file : `data:${String(piece.mediaType)};base64,${file}`;
-    parts.push({ type: 'file', mediaType: /^data:([^;,]*)/.exec(url)![1], filename, url });
-  }
-}
-
-function toolOutcome(output: unknown, id: unknown): Fields {
-  const { type, text, reason, value = parseOrKeep(text ?? output) } = asObject(output);
-  if (type === 'execution-denied') return { state: 'output-denied', approval: { id, approved: false, reason } };
-  if (!String(type).startsWith('error')) return { state: 'output-available', output: value };
-  // A tool's error may quote a key or an internal address.
-  return { state: 'output-error', errorText: 'The call failed.' };
-}
-
-function parseOrKeep(value: unknown): unknown {
-  try {
-    return typeof value === 'string' ? JSON.parse(value) : value;
-  } catch {
-    return value;
-  }
 }

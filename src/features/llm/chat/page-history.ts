@@ -1,6 +1,7 @@
 /** Puts a chat's stored turns in the order in which its page shows them. */
 import type { ThreadMessage } from '../../fleet/engine/storage/thread-queries.ts';
-import { fromItems, type Turn } from './model-view.ts';
+import { fromItems } from '../../../migrations/features/llm/state-only-turns.ts';
+import type { Turn } from './model-view.ts';
 import { type PageTurn, questionId, toPageTurn, type TurnContent } from './turn-stream.ts';
 
 const STREAMS_AT_ONCE = 32;

@@ -178,7 +178,7 @@ export class HaltRegister {
       this.#selectAfter = this.#database.prepare(
         'SELECT epoch, value, signatures FROM halt_order WHERE epoch > ? ORDER BY epoch',
       );
-      if (!readOnly) this.#updateCopy(); // an earlier release or a crash may have left it behind
+      if (!readOnly) this.#updateCopy(); // it may be missing, or behind after a crash
     } catch (cause) {
       throw this.#error(cause);
     }

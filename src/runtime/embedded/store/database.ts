@@ -11,20 +11,14 @@ import { NewerStoreError, StoreError } from '../../../core/ports/store.ts';
 import { syncPathSync } from '../atomic-file.ts';
 import { prepareStamps } from './history/history-stamps.ts';
 import { HISTORY_TABLES } from './history/history-tables.ts';
+import { migrateLayout, OLDEST_LAYOUT } from '../../../migrations/runtime/embedded/store-layouts.ts';
 import { prepareLargeValues } from './large-values.ts';
 import { LETTER_INDEXES } from './letter-order.ts';
 import { SEGMENT_TABLE } from './ledger/segment.ts';
 
-/**
- * The schema version. Increase it when the tables or their meaning change.
- * - 2 made the ledger a Merkle log.
- * - 3 added a table for activity results.
- * - 4 added the history archive, and made idempotency keys cold records, which are read by key instead of at startup.
- * - 5 has content that version 4 would misread: collapsed ledger hashes, the cold records of dead letters, the positions of
- * sources, and references to large values in records and journal rows.
- */
+/** The schema version. Increase it when the tables or their meaning change, and extend `migrateLayout`. */
 export const LAYOUT: number = 5;
-/** A store gets this version with its first journal block that has references, so that earlier releases can open any other. */
+/** A store gets this version with its first journal block that has references to large values. */
 export const SHARED_BLOCKS_LAYOUT: number = 6;
 const APPLICATION_ID = 0x536b6569; // "Skei" in ASCII
 /** SQLite's extended result code for an error that a trigger raised. */
@@ -32,13 +26,12 @@ const RAISED_BY_TRIGGER = 1811;
 const BUSY_MS = 5000; // longer than any WAL checkpoint; only the owner and hosts opening the file write
 
 /**
- * The tables added in schema version 2:
- *
  * - `segment` contains the ledger's entries, several per row.
  * - `checkpoint` contains signed checkpoints, as text in `note`.
  * - `journal` has up to two rows per commit, because inputs are kept for different times. The row of `class` 0 is kept until it
  * is pruned. The row of class 1 belongs to the "window", the part of the journal whose oldest rows are dropped beyond a size
- * limit. Its rows are large, so it has a rowid: without one, SQLite reads a whole row to compare its key. Older files have none.
+ * limit. Its rows are large, so it has a rowid: without one, SQLite reads a whole row to compare its key.
+ * - `result` has long activity results, stored once under the hash by which the journal refers to them.
  *
  * Journal rows with sequence 0 are not commits, but describe an opening of the store:
  *
@@ -46,24 +39,6 @@ const BUSY_MS = 5000; // longer than any WAL checkpoint; only the owner and host
  * - Class 2 has those records too, but as part of the window.
  * - Class 1 says how much of the window was dropped.
  */
-export const ADDED_IN_2: string = `
-${SEGMENT_TABLE}
-CREATE TABLE checkpoint (
-  realm TEXT NOT NULL, host TEXT NOT NULL, size INTEGER NOT NULL, note TEXT NOT NULL,
-  PRIMARY KEY (realm, host, size)
-) STRICT, WITHOUT ROWID;
-CREATE TABLE journal (
-  realm TEXT NOT NULL, host TEXT NOT NULL, incarnation INTEGER NOT NULL, sequence INTEGER NOT NULL, class INTEGER NOT NULL,
-  inputs TEXT NOT NULL, writes BLOB NOT NULL,
-  PRIMARY KEY (realm, host, incarnation, sequence, class)
-) STRICT;
-`;
-
-/** The table added in schema version 3: long activity results, stored once under the hash by which the journal refers to them. */
-export const ADDED_IN_3: string = `
-CREATE TABLE result (hash BLOB PRIMARY KEY, value TEXT NOT NULL) STRICT, WITHOUT ROWID;
-`;
-
 const TABLES = `
 CREATE TABLE host (
   realm TEXT NOT NULL, host TEXT NOT NULL, incarnation INTEGER NOT NULL,
@@ -77,13 +52,21 @@ CREATE TABLE record (
   version INTEGER NOT NULL, value TEXT NOT NULL,
   PRIMARY KEY (realm, host, room, "table", key)
 ) STRICT, WITHOUT ROWID;
-${ADDED_IN_2}${ADDED_IN_3}${HISTORY_TABLES}
+${SEGMENT_TABLE}
+CREATE TABLE checkpoint (
+  realm TEXT NOT NULL, host TEXT NOT NULL, size INTEGER NOT NULL, note TEXT NOT NULL,
+  PRIMARY KEY (realm, host, size)
+) STRICT, WITHOUT ROWID;
+CREATE TABLE journal (
+  realm TEXT NOT NULL, host TEXT NOT NULL, incarnation INTEGER NOT NULL, sequence INTEGER NOT NULL, class INTEGER NOT NULL,
+  inputs TEXT NOT NULL, writes BLOB NOT NULL,
+  PRIMARY KEY (realm, host, incarnation, sequence, class)
+) STRICT;
+CREATE TABLE result (hash BLOB PRIMARY KEY, value TEXT NOT NULL) STRICT, WITHOUT ROWID;
+${HISTORY_TABLES}
 PRAGMA application_id = ${APPLICATION_ID};
 PRAGMA user_version = ${LAYOUT};
 `;
-
-/** Migrates a file from schema version 1 to 2. */
-export type Migrate = (database: DatabaseSync, path: string) => void;
 
 /**
  * The row of the `host` table. `pid` and `started` (its start time) identify the process that has the store open, and `instance`
@@ -140,14 +123,12 @@ export function openForWriting(path: string): DatabaseSync {
 }
 
 /** Creates the tables of a new file or migrates an older one, and throws for a newer one. Call it inside a transaction. */
-export function prepareTables(database: DatabaseSync, path: string, migrate: Migrate): void {
+export function prepareTables(database: DatabaseSync, path: string): void {
   const layout = readStoreLayout(database, path);
   if (layout === 0) {
     database.exec(TABLES);
   } else if (layout < LAYOUT) {
-    if (layout === 1) migrate(database, path);
-    if (layout < 3) database.exec(ADDED_IN_3);
-    if (layout < 4) database.exec(HISTORY_TABLES);
+    migrateLayout(database, layout);
     database.exec(`PRAGMA user_version = ${LAYOUT}`);
   }
   prepareLargeValues(database);
@@ -164,8 +145,8 @@ export function readStoreLayout(database: DatabaseSync, path: string): number {
   if (application !== APPLICATION_ID) {
     throw new StoreError('corrupt', `${path} is a database of another program, not a Skein store: move it away`);
   }
-  if (layout < 1 || layout > SHARED_BLOCKS_LAYOUT) {
-    const what = `${path} has store layout ${layout}, this version reads 1 to ${SHARED_BLOCKS_LAYOUT}`;
+  if (layout < OLDEST_LAYOUT || layout > SHARED_BLOCKS_LAYOUT) {
+    const what = `${path} has store layout ${layout}, this version reads ${OLDEST_LAYOUT} to ${SHARED_BLOCKS_LAYOUT}`;
     throw layout > SHARED_BLOCKS_LAYOUT ? new NewerStoreError(`${what}: use a newer Skein`) : new StoreError('failed', what);
   }
   return layout;

@@ -12,10 +12,11 @@ import { basename, dirname, join } from 'node:path';
 import type { DatabaseSync } from 'node:sqlite';
 import { SkeinError } from '../../../core/kernel/errors.ts';
 import { NewerStoreError, StoreError } from '../../../core/ports/store.ts';
+import { hasLargeValueTable } from '../../../migrations/runtime/embedded/store-layouts.ts';
 import { syncPathSync, writeAtomicSync } from '../atomic-file.ts';
 import { localMasterKey } from '../crypto/master-key.ts';
 import { asBuffer, StreamKey } from '../crypto/stream-key.ts';
-import { defineExpanded, hasLargeValueTable } from './large-values.ts';
+import { defineExpanded } from './large-values.ts';
 
 export const KEY_FILE = 'store.key';
 const FORMAT = 1;

@@ -2,7 +2,8 @@
 import { hash } from 'node:crypto';
 import type { DatabaseSync } from 'node:sqlite';
 import { decryptFromStore } from './encryption.ts';
-import { hasLargeValueTable, parseReferences } from './large-values.ts';
+import { parseReferences } from './large-values.ts';
+import { hasLargeValueTable } from '../../../migrations/runtime/embedded/store-layouts.ts';
 
 const REFERRING_ROWS = `
   SELECT 'the record ' || json_quote(room || '/' || "table" || '/' || key) AS name, value_refs AS refs

@@ -8,6 +8,7 @@
  */
 import type { DatabaseSync, SQLOutputValue, StatementSync } from 'node:sqlite';
 import { StoreError } from '../../../core/ports/store.ts';
+import { hasLargeValueTable } from '../../../migrations/runtime/embedded/store-layouts.ts';
 import { asBuffer } from '../crypto/stream-key.ts';
 
 /** The count has its own table, because SQLite rewrites a whole row to change one column. */
@@ -27,11 +28,6 @@ export type Reference = readonly [at: number, id: number, depth: number];
 /** Creates the tables and columns if they are missing. Call it in the transaction that opens the store. */
 export function prepareLargeValues(database: DatabaseSync): void {
   if (!hasLargeValueTable(database)) database.exec(TABLES);
-}
-
-/** False for a store with an older layout that has not been migrated yet. */
-export function hasLargeValueTable(database: DatabaseSync): boolean {
-  return database.prepare(`SELECT 1 FROM main.sqlite_schema WHERE name = 'large_value'`).get() !== undefined;
 }
 
 /** Defines the SQL function `expanded(bytes, references)`, which throws `StoreError` if a value is missing. */

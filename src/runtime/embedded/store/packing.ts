@@ -1,6 +1,6 @@
 /**
  * The binary encoding of commits. The main thread packs them into one transferable buffer, which the commit thread reads without
- * copying. The journal stores writes in this form too (since store layout 2), but the rest never reaches the disk. All numbers
+ * copying. The journal stores writes in this form too, but the rest never reaches the disk. All numbers
  * are little endian and unaligned.
  *
  *   commit   u32 write count, u32 entry count, u32 lengths of the two `JournalTexts` (0xffffffff for none),

@@ -26,7 +26,7 @@ import { LargeValueWriter } from './large-value-writer.ts';
 import { CHECKPOINT_EVERY, ledgerOrigin } from './ledger/ledger-origin.ts';
 import { writeLedgerName } from './ledger/ledger-name.ts';
 import type { CommitThreadData, RecordPage } from './messages.ts';
-import { migrateLedger } from './migration.ts';
+
 import { ledgerWriter, type PackedWrite, unpack } from './packing.ts';
 import { RecordReader } from './record-reader.ts';
 import { prepareSavedCheckpoints } from './ledger/saved-checkpoints.ts';
@@ -77,10 +77,7 @@ export class Partition {
       this.#database = database;
       if (data.erases) database.exec('PRAGMA secure_delete = ON');
       database.exec('BEGIN IMMEDIATE');
-      // Migrating an old ledger yields checkpoints, which are signed below once the key is loaded.
-      const unsigned: { readonly size: number; readonly root: Uint8Array }[] = [];
-      const reached = (range: MerkleRange): void => void unsigned.push({ size: range.size, root: range.root() });
-      prepareTables(database, data.path, (older) => migrateLedger(older, data.path, { every: CHECKPOINT_EVERY, reached }));
+      prepareTables(database, data.path);
       decodeReads(database, data.path);
       this.#statements = prepare(database);
       this.#largeValues = new LargeValueWriter(database, data.realm === DIGESTED_REALM);
@@ -101,7 +98,6 @@ export class Partition {
       this.#signedAt = newest?.checkpoint.at ?? 0;
       // The signing key has changed since the last checkpoint.
       if (newest !== null && !isSignedBy(newest, this.#signer, sha256)) this.#declareSigningKey();
-      for (const { size, root } of unsigned) this.#sign(size, root);
       if (data.journal !== null) noteOpening(database, row);
       if (data.witness !== null) writeLedgerName(database, data.witness.name);
       this.#history = new HistoryKeeper(database, { ...data, witnessedSizes: () => this.#witnessedSizes() });

@@ -54,6 +54,9 @@ it('the metrics time series reports missing data if the requested range starts b
   const at = Date.UTC(2026, 0);
   counters.done('work', 5);
   complete(at, 5);
-  expect(await read('1h', at)).toMatchObject({ total: { completed: 1 }, notes: [expect.stringContaining('earlier release')] });
+  expect(await read('1h', at)).toMatchObject({
+    total: { completed: 1 },
+    notes: [expect.stringContaining('before the first sample')],
+  });
   expect(await read('1h', at + 7_200_000)).toMatchObject({ total: { completed: 0 }, notes: [] });
 });

@@ -1,6 +1,6 @@
 /**
  * Finds the message that a chosen id means. Each end user has their own ids, and messages without a user share a common namespace.
- * That one also has the messages of users that Skein 0.3.0 stored.
+ * That one can also have a user's message, such as one whose id Skein has generated.
  */
 import { SkeinError } from '../../../../core/kernel/index.ts';
 import { type Contract, contractsWithUser, isContract } from '../../../../core/protocol/index.ts';

@@ -77,12 +77,7 @@ export class ClientSender {
     this.#admission = admission;
     this.userBlobs = new UserBlobs(port);
     const findParts: MessageAccess['parts'] = (id, user) => cluster?.parts(id, user) ?? readParts(port, id, user);
-    this.#addresses = new UserAddresses(
-      port,
-      address,
-      () => cluster?.hasUserAddresses() ?? true,
-      plan.agents.some(hasThreads) ? findParts : null,
-    );
+    this.#addresses = new UserAddresses(port, address, plan.agents.some(hasThreads) ? findParts : null);
     this.#hasUsers = namesUsers(plan);
   }
 
@@ -145,7 +140,7 @@ export class ClientSender {
           `send: a user can choose ids only if a contract names a user: give ${input.type} the option "user"`,
         );
       }
-      if (user !== undefined) return this.#addresses.withAddress(contract, input, user, commit);
+      if (user !== undefined) return commit(this.#addresses.lookUp(contract, input, user));
       const common = { id, idempotencyKey: scopeKey(idempotencyKey, undefined) };
       // The host forgets an idempotency key after a day, but a chosen id stays taken for as long as its message is stored. So look
       // for an existing message with that id.
@@ -230,10 +225,10 @@ export class ClientSender {
   }
 
   #optionsWithWorkId(contract: Contract, input: Input): Input['options'] {
-    const { name, cluster } = this.#place;
+    const { name } = this.#place;
     const { to, options } = input;
     const workId = inputWorkId(name, contract, input, userOfInput(contract, input));
-    if (workId === undefined || cluster?.hasWorkIds() === false) return options;
+    if (workId === undefined) return options;
     return checkOptionsSize('send', { ...(to !== undefined && { to }), ...options, workId });
   }
 

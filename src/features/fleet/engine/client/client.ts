@@ -24,6 +24,7 @@ import type { RecordWrite } from '../../../../core/ports/index.ts';
 import { recordValue, parseRecordValue } from '../../../../core/ports/tables.ts';
 import { aContract, referencedBlob, type Contract, isContract } from '../../../../core/protocol/index.ts';
 import { askHostActor } from '../../../../platform/ask.ts';
+import { convertsOutputs } from '../../../../migrations/features/fleet/engine/core/record-version-1.ts';
 import { Admission, type WaitingSends } from './admission.ts';
 import { contractsNamed, findByChosenId, findRecipient, type IdLookup, signalSender } from './chosen-ids.ts';
 import { ClientResults } from './client-results.ts';
@@ -430,14 +431,10 @@ export class FlowClient {
         );
       }
     }
-    // An earlier storage format kept outputs in the table `said`. The first commit moves them to `OUTPUT_TABLE`, and they must
-    // not be delivered again.
-    let moved: Set<string> | null = null;
+    if (convertsOutputs(writes)) return;
     for (const { room, table, key, value } of writes) {
-      if (room !== FLOW_ACTOR) continue;
-      if (table === 'said') (moved ??= new Set()).add(key);
-      if (value === null) continue;
-      if (table === OUTPUT_TABLE && moved?.has(key) !== true) this.#deliver(value);
+      if (room !== FLOW_ACTOR || value === null) continue;
+      if (table === OUTPUT_TABLE) this.#deliver(value);
       else if (table === RESULT_TABLE) this.#results.onWritten(key, value);
     }
   }

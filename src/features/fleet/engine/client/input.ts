@@ -13,7 +13,7 @@ export interface Input extends TraceContext {
   readonly causation?: Id;
   readonly person?: string;
   readonly options?: InputOptions;
-  /** Outside `options`, so that a node of an earlier release does not store it. */
+  /** The work id that the sender chose. */
   readonly workId?: string;
   /** The chosen id stays outside its user's namespace. Skein has generated it, so no other user has it. */
   readonly isIdCommon?: true;

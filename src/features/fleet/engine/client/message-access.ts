@@ -87,7 +87,7 @@ export interface MessageAccess {
   decide(decision: ApprovalDecision, correlation: string): Promise<unknown>;
 }
 
-/** Limits lookups to the messages of a user, a `userKey`. It checks the answers itself, because an older fleet ignores the user. */
+/** Limits lookups to the messages of a user, a `userKey`. It also checks the answers, whichever source gave them. */
 export function limitToUser(access: MessageAccess, user: string | undefined): MessageAccess {
   if (user === undefined) return access;
   return {

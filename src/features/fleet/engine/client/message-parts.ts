@@ -4,8 +4,8 @@
  * record with its attributes, status and stream position).
  */
 import type { Json } from '../../../../core/kernel/index.ts';
-import { userHash } from '../../../../core/protocol/user-key.ts';
 import { pickMetadata } from '../../../../core/structures/message-metadata.ts';
+import { claimParts, isUnindexedTurn } from '../../../../migrations/features/fleet/engine/unscoped-messages.ts';
 import {
   ATTRIBUTE_TABLE,
   attributePrefix,
@@ -14,8 +14,6 @@ import {
   RESULT_TABLE,
   type ResultRecord,
   STATUS_SUFFIX,
-  USER_TABLE,
-  userPrefix,
   VIEW_TABLE,
 } from '../core/index.ts';
 import type { AttributeQuery, MessagePart } from './message-access.ts';
@@ -65,8 +63,7 @@ export async function readParts(port: FlowPort, id: string, user?: string): Prom
   for (const [agent, result] of results) add(agent, { ...endedFields(result), type: result.type ?? null });
   for (const [agent, view] of views) {
     if (typeof view === 'string') continue;
-    // A completed turn of Skein 0.4.0 is kept without a `thread`.
-    const isExpired = view.name !== undefined && results.size === 0 && (view.thread !== undefined || view.error === undefined);
+    const isExpired = view.name !== undefined && results.size === 0 && (view.thread !== undefined || isUnindexedTurn(view));
     add(agent, { ...endedFields(view), type: view.type, ...(isExpired && { isExpired }) }, view);
   }
   for (const { agent, view, remote, ...fields } of open) {
@@ -76,17 +73,7 @@ export async function readParts(port: FlowPort, id: string, user?: string): Prom
   const all = [...parts.values()];
   if (user === undefined || all.length === 0 || all.some((part) => part.user === user)) return all;
 
-  // Skein 0.3.0 did not store the user with a result or a view, so only the user index knows it.
-  const isUserKnown =
-    open.length > 0 ||
-    all.some((part) => part.user !== undefined) ||
-    [...views.values()].some((view) => typeof view !== 'string' && view.user === null);
-  return !isUserKnown && (await isIndexedUnder(port, id, user)) ? all.map((part) => ({ ...part, user })) : [];
-}
-
-/** Whether the user index lists the message. Its entry outlives the message's result. */
-export async function isIndexedUnder(port: FlowPort, id: string, user: string): Promise<boolean> {
-  return (await port.read(FLOW_ACTOR, { table: USER_TABLE, keys: [`${userPrefix(userHash(user))}message/${id}`] })).length > 0;
+  return open.length > 0 ? [] : claimParts(port, all, views.values(), user);
 }
 
 export async function searchAttribute(port: FlowPort, { name, value, after, limit }: AttributeQuery): Promise<string[]> {

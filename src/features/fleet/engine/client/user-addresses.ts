@@ -2,18 +2,19 @@
  * Moves the idempotency key and the chosen id of an end user's input into that user's namespace. Every input passes here, in the
  * process that stores it. Senders do not know of namespaces, and route an input by its key and id as they were given.
  *
- * Skein 0.3.0 used the key and id as given, which is the *common* address. A repeat keeps it if the earlier message there is the
- * same user's. In a cluster, all inputs keep it until every node supports namespaces, because a partition can move to any node.
+ * The key and id as given are the *common* address. A repeat keeps it if the message there is the same user's, as when that was sent
+ * before its contract named a user.
  */
 import { flow as contracts } from '../../../../core/contracts/index.ts';
 import { type Id, InvalidDataError, type Json, SkeinError } from '../../../../core/kernel/index.ts';
 import { type Contract, type Envelope, messageIdentityKey, scopeKey } from '../../../../core/protocol/index.ts';
 import { askHostActor } from '../../../../platform/ask.ts';
+import { ownsCommonAddress } from '../../../../migrations/features/fleet/engine/unscoped-messages.ts';
 import { hasExpired } from './chosen-ids.ts';
 import { isReceiptForOther, namedUser, receiptAnswer, threadMode } from '../core/index.ts';
 import type { Input } from './input.ts';
 import type { MessageAccess, MessagePart } from './message-access.ts';
-import { isIndexedUnder, readParts } from './message-parts.ts';
+import { readParts } from './message-parts.ts';
 import type { FlowPort } from '../port.ts';
 import { askFlow } from '../ask.ts';
 import { latestId, nextId } from './reused-ids.ts';
@@ -30,35 +31,13 @@ export type ChooseAddress = (stored: Json) => Address;
 export class UserAddresses {
   readonly #port: FlowPort;
   readonly #hostAddress: string;
-  readonly #isSupported: () => boolean;
   /** Reads a message in any partition. Null if the flow has no chats. */
   readonly #findParts: MessageAccess['parts'] | null;
-  #wasSupported: boolean | null = null;
-  readonly #sending = new Set<Promise<unknown>>();
-  /** Resolves when the inputs from before the last change of `isSupported` are stored, so that their repeats find them. */
-  #switched: Promise<unknown> | null = null;
 
-  constructor(port: FlowPort, hostAddress: string, isSupported: () => boolean, findParts: MessageAccess['parts'] | null) {
+  constructor(port: FlowPort, hostAddress: string, findParts: MessageAccess['parts'] | null) {
     this.#findParts = findParts;
     this.#port = port;
     this.#hostAddress = hostAddress;
-    this.#isSupported = isSupported;
-  }
-
-  /** Calls `send` at once, with the pending choice of the address for an input of `user`. */
-  withAddress<T>(
-    contract: Contract,
-    input: Input,
-    user: string,
-    send: (choice: Promise<ChooseAddress>) => Promise<T>,
-  ): Promise<T> {
-    const isSupported = this.#isSupported();
-    if (isSupported !== (this.#wasSupported ?? isSupported)) this.#switched = Promise.allSettled(this.#sending);
-    this.#wasSupported = isSupported;
-    const lookUp = (): Promise<ChooseAddress> => this.#lookUp(contract, input, user, isSupported);
-    const sending = send(this.#switched?.then(lookUp) ?? lookUp());
-    this.#sending.add(sending);
-    return sending.finally(() => this.#sending.delete(sending));
   }
 
   /**
@@ -68,12 +47,12 @@ export class UserAddresses {
   async signalKey(id: string, key: string, user: string, name: string, stored: Json): Promise<string> {
     if ((await readParts(this.#port, id, user)).length > 0) return key;
     const scoped = scopeKey(key, user);
-    if (!this.#isSupported()) return (await this.#receipt(contracts.SignalIntent, scoped)) === null ? key : scoped;
     const common = await this.#receipt(contracts.SignalIntent, key);
     return common === null || isReceiptForOther(common, name, stored) ? scoped : key;
   }
 
-  async #lookUp(contract: Contract, input: Input, user: string, isSupported: boolean): Promise<ChooseAddress> {
+  /** Looks up what has the id or the key of an input of `user`. */
+  async lookUp(contract: Contract, input: Input, user: string): Promise<ChooseAddress> {
     const port = this.#port;
     const name = input.options?.name;
     const common = { id: input.id, idempotencyKey: scopeKey(input.idempotencyKey, undefined) };
@@ -84,15 +63,14 @@ export class UserAddresses {
     const id = name === undefined || this.#findParts === null ? derived : await this.#avoidTurns(contract, derived, user);
     const scoped = { id, idempotencyKey: scopeKey(input.idempotencyKey, user) };
 
-    const [commonReceipt, scopedReceipt, commonParts, scopedParts] = await Promise.all([
+    const [commonReceipt, commonParts, scopedParts] = await Promise.all([
       this.#receipt(contract, common.idempotencyKey),
-      isSupported ? null : this.#receipt(contract, scoped.idempotencyKey),
       name === undefined ? null : readParts(port, common.id),
       name === undefined ? null : readParts(port, scoped.id),
     ]);
     const hasCommonId = commonParts !== null && commonParts.length > 0;
-    const ownsKey = commonReceipt !== null && (await this.#isOwner(user, receiptAnswer(commonReceipt)));
-    const ownsId = hasCommonId && (await this.#isOwner(user, common.id));
+    const ownsKey = commonReceipt !== null && (await ownsCommonAddress(port, readParts, receiptAnswer(commonReceipt), user));
+    const ownsId = hasCommonId && (await ownsCommonAddress(port, readParts, common.id, user));
 
     return (stored) => {
       // Equal data has the same user, also if the first message was stored before its contract named one.
@@ -106,17 +84,10 @@ export class UserAddresses {
         !hasExpired(commonParts) &&
         (ownsId || commonParts.some(({ checksum }) => isRepeat(`${common.id} ${checksum}`)));
 
-      if (isSupported || scopedReceipt !== null || (scopedParts?.length ?? 0) > 0) {
-        return {
-          idempotencyKey: (keepsKey ? common : scoped).idempotencyKey,
-          ...(keepsId ? { id: common.id, parts: commonParts } : { id: scoped.id, parts: scopedParts }),
-        };
-      }
-
-      if ((commonReceipt !== null && !keepsKey) || (hasCommonId && !keepsId)) {
-        throw notUpgraded(`a ${input.type} was not sent, because a message of another user has its id or idempotency key`);
-      }
-      return { ...common, parts: commonParts };
+      return {
+        idempotencyKey: (keepsKey ? common : scoped).idempotencyKey,
+        ...(keepsId ? { id: common.id, parts: commonParts } : { id: scoped.id, parts: scopedParts }),
+      };
     };
   }
 
@@ -128,11 +99,6 @@ export class UserAddresses {
     if (parts.length > 0 && !hasExpired(parts)) return latest;
     const mayBeTurn = threadMode(contract) !== undefined || hasExpired(await this.#findParts!(latest, user));
     return mayBeTurn ? nextId(derived, latest) : latest;
-  }
-
-  async #isOwner(user: string, id: string): Promise<boolean> {
-    const [own, all] = await Promise.all([readParts(this.#port, id, user), readParts(this.#port, id)]);
-    return all.length > 0 ? own.length > 0 : isIndexedUnder(this.#port, id, user);
   }
 
   /** The receipt that a message with this key would get as a duplicate, or null. An open message outlives the host's key. */

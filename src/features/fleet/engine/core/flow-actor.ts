@@ -19,6 +19,8 @@ import type { ColdActor, ColdActorInput, Context, LocalInput, RecordsInput, Stor
 import { isRecordOf, recordValue } from '../../../../core/ports/tables.ts';
 import { unpackTrace } from '../../../../core/ports/trace-context.ts';
 import { type Contract, messageIdentityKey, type Envelope } from '../../../../core/protocol/index.ts';
+import { convertRecord } from '../../../../migrations/features/fleet/engine/core/record-version-1.ts';
+import { sparesTurn, TURN_READ, withoutTurns } from '../../../../migrations/features/fleet/engine/core/unindexed-turns.ts';
 import { sendingPerson } from './person.ts';
 import { APPROVAL_TABLE, type ApprovalDecision } from './approvals.ts';
 import {
@@ -97,14 +99,7 @@ const COLD_TABLES = [
   EMITTED_KEY_TABLE,
 ];
 /** Only the flow's own process may send these. */
-const COMMANDS: readonly Contract[] = [
-  flow.ReportIntent,
-  flow.SignalIntent,
-  flow.CancelIntent,
-  flow.StopIntent,
-  flow.DecideIntent,
-  ChargeIntent,
-];
+const COMMANDS: readonly Contract[] = [flow.SignalIntent, flow.CancelIntent, flow.StopIntent, flow.DecideIntent, ChargeIntent];
 const PARTITION_COMMANDS: readonly Contract[] = [flow.TransferIntent, flow.TransferredIntent, AdvanceIntent];
 const COMMAND_TYPES: ReadonlySet<string> = new Set([...COMMANDS, ...PARTITION_COMMANDS].map(({ type }) => type));
 
@@ -170,8 +165,9 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     work.waits.followClock(now, out);
     for (const record of records) {
       const { table, key } = record;
+      if (convertRecord(record, work, runs.states, items, out)) continue;
       if (isRecordOf(ITEM_TABLE, record)) {
-        items.push(work.items.load(key, record.value, (agent, type) => work.contractFor(agent, type), out));
+        items.push(work.items.load(key, record.value, work.contractFor(record.value.agent, record.value.type)));
       } else if (isRecordOf(WAIT_TABLE, record)) {
         work.waits.loadWait(key, record.value, out);
       } else if (isRecordOf(SIGNAL_TABLE, record)) {
@@ -224,12 +220,6 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
         work.partition!.spans.loadSpan(key, record.value, now, out);
       } else if (isRecordOf(WANT_TABLE, record)) {
         work.partition!.spans.loadWant(record.value);
-      }
-      // `memory` and `said` are an earlier storage format's tables of states and outputs.
-      else if (table === 'memory') {
-        runs.states.migrate(key, record.value, out);
-      } else if (table === 'said') {
-        work.archive.migrate(key, record.value, out);
       }
     }
 
@@ -383,6 +373,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     const work = this.#work;
     const { key, records } = input;
     if (key.startsWith(ERASURE_READ)) return this.#erasure.read(input, out);
+    if (key.startsWith(TURN_READ)) return this.#expiry.dropViews(withoutTurns(records), context.now, out);
     if (key.startsWith(EXPIRE_READ)) return this.#expiry.read(input, context.now, out);
     if (key.startsWith(RESULT_READ)) return work.requests.read(input, out);
     if (key.startsWith(RELEASE_READ)) return work.archive.released(records, context.now, out);
@@ -428,7 +419,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     ) {
       return;
     }
-    const isTurn = (view: ExpiredView): boolean => this.#expiry.sparesTurn(view, out);
+    const isTurn = (view: ExpiredView): boolean => sparesTurn(view, this.#work, out);
     archive.deleteExpired(records, now, out, (key) => isInMemory(key) || coldRetained.hasParent(key), isTurn);
     coldRetained.forgetParents();
   }
@@ -451,10 +442,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     const { type, data } = envelope;
     const work = this.#work;
     const by = sendingPerson(envelope, this.#options.address);
-    if (type === flow.ReportIntent.type) {
-      // Only the journals of earlier releases contain this message.
-      for (const report of (data as { readonly requests: readonly Report[] }).requests) this.#runs.report(report, context, out);
-    } else if (type === ChargeIntent.type) {
+    if (type === ChargeIntent.type) {
       const { entry } = data as Charge;
       if (entry !== undefined) out.audit({ kind: 'decision', body: entry as Json });
       out.answer(this.#runs.accounting.charge(data as Charge, context.now, out));

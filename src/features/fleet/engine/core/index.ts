@@ -240,3 +240,5 @@ export {
   userThreadsPrefix,
 } from './threads.ts';
 export { anonymousUser } from './users.ts';
+export type { asTextPart, convertsOutputs } from '../../../../migrations/features/fleet/engine/core/record-version-1.ts';
+export type { possibleOwners } from '../../../../migrations/features/fleet/engine/core/unhashed-states.ts';

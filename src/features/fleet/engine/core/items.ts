@@ -132,7 +132,7 @@ export class ItemRecord {
   trace: string | undefined = undefined;
   /**
    * Set if the idempotency keys of its steps depend on their names instead of their positions. A step then also keeps one
-   * position in the log across its retries. It is absent for items that first ran before version 3 of the flow's record format.
+   * position in the log across its retries. The item's first run sets it.
    */
   named: true | undefined = undefined;
   /** For an input with an idempotency key: `<digest of the key> <checksum of the data>`. */
@@ -301,25 +301,13 @@ export class Items {
     return this.causedBy(id)[Symbol.iterator]().next().done !== true;
   }
 
-  /**
-   * Loads a stored item, and migrates one of record version 1, which contained its message. `findContract` may throw for a type
-   * that the flow no longer has.
-   */
-  load(
-    key: string,
-    value: ItemRecord & { readonly message?: FlowMessage },
-    findContract: (agent: string, type: string) => Contract,
-    out: Effects,
-  ): Item {
-    const { message, ...stored } = value;
+  load(key: string, stored: ItemRecord, contract: Contract): Item {
     const item = new Item(key.slice(key.indexOf('/') + 1) as Id, Object.assign(new ItemRecord(), stored), key);
     const { record } = item;
-    const contract = findContract(record.agent, message?.type ?? record.type);
     record.type = contract.type; // share one string among all items, to save memory
     if (record.correlation === item.id) record.correlation = item.id; // likewise, share the id string
     if (record.resultId === item.id) record.resultId = item.id;
     if (record.tries.length === 0) record.tries = NO_TRIES;
-    if (message !== undefined) this.#attach(item, message, contract, out);
     this.setInputKey(item, record.inputKey);
     this.#order = Math.max(this.#order, record.order);
     this.#index(item);
@@ -332,7 +320,7 @@ export class Items {
     record.order = this.#order += 1;
     record.at = now;
     const item = new Item(message.id, record);
-    this.#attach(item, message, contract, out);
+    this.attach(item, message, contract, out);
     this.#index(item);
     return item;
   }
@@ -391,7 +379,8 @@ export class Items {
     this.#changed.clear();
   }
 
-  #attach(item: Item, message: FlowMessage, contract: Contract, out: Effects): void {
+  /** Stores the item's message, and copies into its record what must stay in memory. */
+  attach(item: Item, message: FlowMessage, contract: Contract, out: Effects): void {
     const { record } = item;
     record.type = message.type;
     record.correlation = message.correlation;

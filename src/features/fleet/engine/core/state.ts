@@ -18,21 +18,18 @@ export const STATE_USE_TABLE: TableOf<'state-use', number> = 'state-use';
 /** The maximum number of parts of one state. All of them are read for each message. */
 export const PARTS_MAX = 64;
 
-export type StatePart =
-  /** A snapshot that was migrated from record version 1. */
-  | { readonly value: Json }
-  | {
-      /** The JSON text of a snapshot, or the text that a patch inserts, as a stored payload. */
-      readonly text: Json;
-      /** A patch keeps this many characters from the start and from the end of the text before it. */
-      readonly head?: number;
-      readonly tail?: number;
-      /**
-       * A patch may also keep the range from `from` up to `to` of the previous text. That range is inserted into `text` at the
-       * offset `at`.
-       */
-      readonly middle?: { readonly from: number; readonly to: number; readonly at: number };
-    };
+export interface StatePart {
+  /** The JSON text of a snapshot, or the text that a patch inserts, as a stored payload. */
+  readonly text: Json;
+  /** A patch keeps this many characters from the start and from the end of the text before it. */
+  readonly head?: number;
+  readonly tail?: number;
+  /**
+   * A patch may also keep the range from `from` up to `to` of the previous text. That range is inserted into `text` at the offset
+   * `at`.
+   */
+  readonly middle?: { readonly from: number; readonly to: number; readonly at: number };
+}
 
 /** Writes `part` at `index` and deletes the parts after it. Without a part it deletes all. */
 export interface StateChange {
@@ -42,13 +39,9 @@ export interface StateChange {
 
 const LANE_CHARS_MAX = 512; // PostgreSQL indexes keys of at most 2,704 bytes
 
-/**
- * The `owner` under which the state of an agent and a lane is stored. A long lane is hashed. Version 2 of the record format did
- * not hash it, so `former` is the owner under which such a state may still be stored.
- */
-export function stateOwner(agent: string, lane: string): { readonly owner: string; readonly former?: string } {
-  const plain = `${agent}/${lane}`;
-  return lane.length <= LANE_CHARS_MAX ? { owner: plain } : { owner: `${agent}/#${sha256Hex(lane)}`, former: plain };
+/** The `owner` under which the state of an agent and a lane is stored. A long lane is hashed. */
+export function stateOwner(agent: string, lane: string): { readonly owner: string } {
+  return { owner: lane.length <= LANE_CHARS_MAX ? `${agent}/${lane}` : `${agent}/#${sha256Hex(lane)}` };
 }
 
 /**
@@ -70,19 +63,8 @@ export class States {
     this.#stateful.add(agent);
   }
 
-  /** Moves a state from the table `memory`, where version 1 of the record format stored it, to `STATE_TABLE`. */
-  migrate(owner: string, value: Json, out: Effects): void {
-    out.put('memory', owner, null);
-    this.change(owner, { index: 0, part: { value } }, 0, out);
-  }
-
   isUsedBy(agent: string): boolean {
     return this.#stateful.has(agent);
-  }
-
-  /** Deletes the parts of a state that has moved. */
-  delete(owner: string, count: number, out: Effects): void {
-    for (let index = 0; index < count; index++) out.put(STATE_TABLE, stateKey(owner, index), null);
   }
 
   /** Applies a change to a state that currently has `count` parts. */

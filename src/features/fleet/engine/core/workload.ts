@@ -453,7 +453,7 @@ export class Workload implements Lifecycle {
     if (isQueued(item)) this.queueFor(item).remove(this.laneFor(item), item.key);
     if (item.record.delayed !== undefined) this.delays.release(item);
     this.deadlines.clear(item, out);
-    // A turn that 0.4.0 began may be stopped without running again.
+    // A call or a retry joins its thread when it starts, and may be stopped before that.
     const isChat = hasThreads(this.queueFor(item).agent);
     if (isChat && isQueued(item)) addToThread(item, this.items, out);
     if (!isRetained) this.archive.expireView(item.key, item.record.view, now, out, isChat);

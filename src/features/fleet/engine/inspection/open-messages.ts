@@ -6,6 +6,7 @@ import { type Json, errorMessage } from '../../../../core/kernel/index.ts';
 import type { StoreQuery } from '../../../../core/ports/index.ts';
 import { recordValue } from '../../../../core/ports/tables.ts';
 import type { Blobs } from '../../../../runtime/embedded/index.ts';
+import { possibleOwners } from '../../../../migrations/features/fleet/engine/core/unhashed-states.ts';
 import type { Agent } from '../definition/agent.ts';
 import {
   type AgentPayload,
@@ -17,7 +18,6 @@ import {
   PAYLOAD_TABLE,
   shardRequestKey,
   STATE_TABLE,
-  stateOwner,
   type StatePart,
   statePrefix,
   STEP_TABLE,
@@ -145,8 +145,7 @@ async function readPayload(store: RecordReader, key: string, record: ItemRecord,
   const { now = record.from, run = 1, edition, named, restart, repeat } = record;
   const lane = plan.order === 'all' ? 'all' : record.orderingKey;
   let state: Json[] = [];
-  // Look for the state under its current key, and then under the key that an older record format used.
-  for (const owner of lane === undefined ? [] : Object.values(stateOwner(plan.name, lane))) {
+  for (const owner of lane === undefined ? [] : possibleOwners(plan.name, lane)) {
     if (state.length === 0) state = await readValues(store, STATE_TABLE, statePrefix(owner));
   }
   const message = decodeMessageRecord(stored);
@@ -162,7 +161,7 @@ async function readPayload(store: RecordReader, key: string, record: ItemRecord,
     now,
     attempt,
     run,
-    stateParts: state as StatePart[],
+    stateParts: state as unknown as StatePart[],
     steps,
     ...Object.fromEntries(optional),
   };

@@ -6,6 +6,7 @@
  */
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { Blobs } from '../../../../runtime/embedded/index.ts';
+import { asTextPart } from '../../../../migrations/features/fleet/engine/core/record-version-1.ts';
 import type { StateChange, StatePart } from '../core/index.ts';
 import { PARTS_MAX } from '../core/state.ts';
 import { loadPayload, storePayload } from './payloads.ts';
@@ -29,9 +30,8 @@ export async function readState(blobs: Pick<Blobs, 'get'>, parts: readonly State
   let text = '';
   let chars = 0;
   for (const part of parts) {
-    const stored = 'value' in part ? JSON.stringify(part.value) : part.text;
+    const { text: stored, head = 0, tail = 0, middle: { from, to, at } = NO_MIDDLE } = asTextPart(part);
     const added = typeof stored === 'string' ? stored : ((await loadPayload(blobs, stored, what)) as string);
-    const { head = 0, tail = 0, middle: { from, to, at } = NO_MIDDLE } = 'value' in part ? {} : part;
     text = text.slice(0, head) + added.slice(0, at) + text.slice(from, to) + added.slice(at) + text.slice(text.length - tail);
     chars += added.length;
   }

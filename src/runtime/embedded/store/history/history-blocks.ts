@@ -7,6 +7,7 @@
 import type { DatabaseSync } from 'node:sqlite';
 import { constants, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import { StoreError } from '../../../../core/ports/store.ts';
+import { hasArchive } from '../../../../migrations/runtime/embedded/store-layouts.ts';
 import { decryptFromStore } from '../encryption.ts';
 
 /**
@@ -71,11 +72,6 @@ export class DamagedBlockError extends StoreError {
     const what = `history block ${id} cannot be decoded (${cause instanceof Error ? cause.message : String(cause)})`;
     super('corrupt', `${what}: keep the store as evidence, and restore it from a backup`, { cause });
   }
-}
-
-/** False for a store with an older layout that has not been migrated yet. */
-export function hasArchive(database: DatabaseSync): boolean {
-  return database.prepare(`SELECT 1 FROM sqlite_schema WHERE name = 'archive'`).get() !== undefined;
 }
 
 /** Returns the time before which history was pruned, or 0. */

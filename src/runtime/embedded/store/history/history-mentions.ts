@@ -8,13 +8,14 @@ import { isId } from '../../../../core/kernel/index.ts';
 import type { MentionsPage, PlacedInput } from '../../../../core/ports/history.ts';
 import type { LedgerEntry, RecordWrite } from '../../../../core/ports/index.ts';
 import type { StoreCipher } from '../../crypto/store-cipher.ts';
-import { asBuffer, hasArchive, LEDGER_BLOCK } from './history-blocks.ts';
+import { hasArchive } from '../../../../migrations/runtime/embedded/store-layouts.ts';
+import { asBuffer, LEDGER_BLOCK } from './history-blocks.ts';
 import { addEntryKeys, addInputKeys, blocksWith } from './history-index.ts';
 import { type JournalRow, parseInputs, readJournalBlock, recentRows, START } from './journal-rows.ts';
 import { withValues } from './journal-values.ts';
 import { unpackWrites } from '../packing.ts';
 import { readSegments, type SegmentRow } from '../ledger/segment-blocks.ts';
-import { segmentEntries, copyEntry, storedEntries } from '../ledger/segment.ts';
+import { segmentEntries, copyEntry } from '../ledger/segment.ts';
 
 const BLOCKS_PER_PAGE = 8;
 /** A placeholder for the realm and host that `segmentEntries` requires. The results here do not include them. */
@@ -27,17 +28,15 @@ export interface MentionsOptions {
 }
 
 /**
- * Returns one page of mentions. `layout` is the store's schema version, and version 1 has no journal. `after` is the id of the
- * last block that the previous page searched. The last page also searches the recent rows.
+ * Returns one page of mentions. `after` is the id of the last block that the previous page searched. The last page also searches
+ * the recent rows.
  */
 export function findMentions(
   database: DatabaseSync,
-  layout: number,
   keys: ReadonlySet<string>,
   after: number,
   options: MentionsOptions = {},
 ): MentionsPage {
-  if (layout === 1) return { inputs: [], entries: matchingEntries(storedEntries(database, layout), keys), cursor: null };
   const blocks = hasArchive(database) ? blocksWith(database, keys).filter((id) => id > after) : [];
   const inputs: PlacedInput[][] = [];
   const entries: LedgerEntry[][] = [];

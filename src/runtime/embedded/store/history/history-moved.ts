@@ -1,6 +1,6 @@
 /**
  * Marks a store whose host has been migrated elsewhere. The mark is a SQLite trigger that makes opening for writing fail, so it
- * also stops earlier versions of Skein and survives a backup. The store can still be read and verified.
+ * stops every program that writes, and survives a backup. The store can still be read and verified.
  */
 import { DatabaseSync } from 'node:sqlite';
 import { StoreError } from '../../../../core/ports/store.ts';

@@ -10,8 +10,9 @@ import { Worker } from 'node:worker_threads';
 import type { CommitsPage, History, HistoryDone, MentionsPage, PrunePlan } from '../../../../core/ports/history.ts';
 import { StoreError } from '../../../../core/ports/store.ts';
 import type { StoreCipher } from '../../crypto/store-cipher.ts';
-import { readStoreLayout, storeError } from '../database.ts';
-import { hasArchive, prunedBefore } from './history-blocks.ts';
+import { hasArchive } from '../../../../migrations/runtime/embedded/store-layouts.ts';
+import { storeError } from '../database.ts';
+import { prunedBefore } from './history-blocks.ts';
 import { findMentions, type MentionsOptions } from './history-mentions.ts';
 import { comparePositions, groupRows, type JournalRow, parseInputs, type Position, recentRows, START } from './journal-rows.ts';
 import { withValues } from './journal-values.ts';
@@ -40,15 +41,11 @@ export class SqliteHistory implements History {
   }
 
   mentions(keys: readonly string[], cursor: string | null, done: HistoryDone<MentionsPage>): void {
-    this.#read(done, (database) =>
-      findMentions(database, readStoreLayout(database, this.#path), new Set(keys), Number(cursor ?? 0), this.#options),
-    );
+    this.#read(done, (database) => findMentions(database, new Set(keys), Number(cursor ?? 0), this.#options));
   }
 
   commits(range: { readonly from: number; readonly to: number }, cursor: string | null, done: HistoryDone<CommitsPage>): void {
     this.#read(done, (database) => {
-      // Schema version 1 has no journal.
-      if (readStoreLayout(database, this.#path) < 2) return { commits: [], cursor: null };
       const { rows, next } = rowsAfter(
         database,
         range,

@@ -33,7 +33,7 @@ export interface JournalVerdict {
   readonly commits: number;
   /** The records that match the journal. */
   readonly records: number;
-  /** The records last written in pruned history, or by an earlier release that wrote no digests. */
+  /** The records last written in pruned history, or by a commit that has no digest. */
   readonly uncoveredRecords: number;
   /** The inputs and writes that were erased with a user's data, as recorded in the ledger. */
   readonly erasedParts: number;

@@ -5,15 +5,8 @@
 import { hash } from 'node:crypto';
 import type { DatabaseSync } from 'node:sqlite';
 import type { JournalInput } from '../../../../core/ports/index.ts';
-import {
-  asBuffer,
-  type BlockRow,
-  DamagedBlockError,
-  hasArchive,
-  packBlock,
-  type PackedBlock,
-  readBlock,
-} from './history-blocks.ts';
+import { hasArchive } from '../../../../migrations/runtime/embedded/store-layouts.ts';
+import { asBuffer, type BlockRow, DamagedBlockError, packBlock, type PackedBlock, readBlock } from './history-blocks.ts';
 import { decryptFromStore, decryptTextFromStore } from '../encryption.ts';
 import { expanded, largeValueLoader, parseReferences, type Reference } from '../large-values.ts';
 

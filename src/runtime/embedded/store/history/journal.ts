@@ -21,7 +21,7 @@ import type {
   RecordWrite,
   StoredWrite,
 } from '../../../../core/ports/index.ts';
-import { type HostRow, readStoreLayout } from '../database.ts';
+import type { HostRow } from '../database.ts';
 import { encryptTextForStore } from '../encryption.ts';
 import { prunedBefore } from './history-blocks.ts';
 import { digestedRow, digestId } from './journal-parts.ts';
@@ -155,9 +155,7 @@ function copyRecords(database: DatabaseSync): Opening {
 
 /** Reads the journal of every incarnation, oldest first. Throws `StoreError` if the file cannot be read. */
 export function readJournal(path: string): readonly JournaledIncarnation[] {
-  return withSnapshot(path, (database) =>
-    readStoreLayout(database, path) < 2 ? [] : groupByIncarnation(journalRows(database), prunedBefore(database)),
-  );
+  return withSnapshot(path, (database) => groupByIncarnation(journalRows(database), prunedBefore(database)));
 }
 
 /** Groups ordered rows by incarnation. `prunedBeforeTime` is the time before which history was pruned, or 0. */

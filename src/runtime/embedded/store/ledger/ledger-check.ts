@@ -9,8 +9,7 @@
  * checkpoints. The machine's witness, or a checkpoint saved elsewhere, reveals both.
  *
  * An entry has a binary header and a body, and its leaf is the hash of both. `core/protocol/ledger.ts` lists the header's byte
- * offsets. A note is the signed text of a checkpoint, and its origin is the line that identifies the ledger. A store's layout is
- * its schema version. Layout 1 has a hash chain instead of a Merkle tree.
+ * offsets. A note is the signed text of a checkpoint, and its origin is the line that identifies the ledger.
  */
 import { dirname, join } from 'node:path';
 import type { DatabaseSync } from 'node:sqlite';
@@ -23,17 +22,16 @@ import { noteKey, openNote, parseNote, splitNotes } from '../../../../core/proto
 import { KeyHistory } from '../../../../core/protocol/identity/key-history.ts';
 import {
   erasedIndexes,
-  LEDGER_CHAIN_START,
   LEDGER_HEADER_BYTES,
   LEDGER_KINDS,
-  ledgerChain,
   ledgerLeafFromHash,
   ledgerNodes,
 } from '../../../../core/protocol/ledger.ts';
 import { MerkleRange } from '../../../../core/structures/merkle.ts';
 import { readBlobSync } from '../../blobs.ts';
 import { CheckpointCheck, type DueCheckpoint } from './checkpoint-check.ts';
-import { type HostRow, LAYOUT, readStoreLayout } from '../database.ts';
+import { hasJournalDigests } from '../../../../migrations/runtime/embedded/store-layouts.ts';
+import { type HostRow, readStoreLayout } from '../database.ts';
 import { nodeCrypto } from '../../crypto/node-crypto.ts';
 import { readPublicKeyFile, keysBeside, readKeys, verifySignature } from './host-key.ts';
 import { CHECKPOINT_EVERY, ledgerOrigin } from './ledger-origin.ts';
@@ -193,17 +191,14 @@ export class EntryCheck {
     }
   }
 
-  /**
-   * Compares the end of the ledger with what the last commit recorded: its length, and its `root` or (in layout 1) its `chain`.
-   * `last` is null if there was no commit.
-   */
-  endsAt(last: { readonly length: number; readonly root: Uint8Array | null; readonly chain: Uint8Array | null } | null): void {
+  /** Compares the end of the ledger with the length and the root that the last commit recorded. `last` is null if there was none. */
+  endsAt(last: { readonly length: number; readonly root: Uint8Array } | null): void {
     const length = last?.length ?? 0;
     if (this.length < length) {
       this.find(this.length, 'truncated', `${length} entries were committed, the log ends after ${this.length}`);
     } else if (this.length > length) {
       this.find(length, 'changed', `only ${length} entries were committed, the log holds ${this.length}`);
-    } else if (last !== null && !this.#tree.endsWith(last.root, last.chain)) {
+    } else if (last !== null && !equalBytes(this.range.root(), last.root)) {
       this.find(length, 'changed', 'the log does not end with the root that was committed last');
     }
   }
@@ -230,11 +225,10 @@ export function verifyLedger(path: string, options: VerifyOptions = {}): LedgerV
 
 /** `seen` is what the witness had before the snapshot began. */
 type SnapshotOptions = VerifyOptions & { readonly seen: WitnessReading | null };
-type Owner = HostRow & { readonly ledger_chain?: Uint8Array };
 
 /** Like `verifyLedger`, for a snapshot that `withSnapshot` has opened. */
 export function verifySnapshot(database: DatabaseSync, path: string, options: SnapshotOptions): LedgerVerdict {
-  const owner = database.prepare('SELECT * FROM host').get() as unknown as Owner | undefined;
+  const owner = database.prepare('SELECT * FROM host').get() as unknown as HostRow | undefined;
   try {
     const tail = owner === undefined ? null : findTail(database, path, owner, options);
     const verdict = tail === null ? null : checkStore(database, path, owner, options, tail);
@@ -252,7 +246,7 @@ interface Tail extends ResumePoint {
 }
 
 function findTail(database: DatabaseSync, path: string, owner: HostRow, options: SnapshotOptions): Tail | null {
-  if (options.since === undefined || readStoreLayout(database, path) < 2) return null;
+  if (options.since === undefined) return null;
   const ownCheckpoints = (notes: readonly string[]): TreeHead[] =>
     notes
       .flatMap((note) => parseNote(note)?.checkpoint ?? [])
@@ -282,7 +276,7 @@ function findTail(database: DatabaseSync, path: string, owner: HostRow, options:
 function checkStore(
   database: DatabaseSync,
   path: string,
-  owner: Owner | undefined,
+  owner: HostRow | undefined,
   options: SnapshotOptions,
   tail: Tail | null,
 ): LedgerVerdict {
@@ -295,7 +289,7 @@ function checkStore(
     report,
   );
   const onDamage = ({ message }: Error): void => report(check.length, 'changed', message);
-  for (const row of tail?.entries() ?? storedEntries(database, readStoreLayout(database, path), { onDamage })) {
+  for (const row of tail?.entries() ?? storedEntries(database, { onDamage })) {
     if (row.realm !== owner?.realm || row.host !== owner.host) {
       report(row.index, 'foreign', `is filed under host ${row.host} of realm ${row.realm}, which does not own this file`);
       continue;
@@ -303,11 +297,7 @@ function checkStore(
     check.next(row);
     checkpoints.reached(check.range, check.namedKey);
   }
-  check.endsAt(
-    owner === undefined
-      ? null
-      : { length: owner.ledger_length, root: owner.ledger_root ?? null, chain: owner.ledger_chain ?? null },
-  );
+  check.endsAt(owner === undefined ? null : { length: owner.ledger_length, root: owner.ledger_root });
   checkpoints.finish(check.range.size);
   notes.finish(check.range.size, owner, check.collapsedSizes);
   const verdict = {
@@ -316,8 +306,8 @@ function checkStore(
     signed: checkpoints.signed,
     witnessed: notes.witnessed,
   };
-  // Only the ledgers of fleets and flows contain digests of their journal, and only since layout 4.
-  const hasDigests = owner?.realm === DIGESTED_REALM && readStoreLayout(database, path) >= 4;
+  // Only the ledgers of fleets contain digests of their journal.
+  const hasDigests = owner?.realm === DIGESTED_REALM && hasJournalDigests(readStoreLayout(database, path));
   if (!verdict.sound || !hasDigests) return verdict;
   // The journal and the records cannot be read reliably without their large values. In a tail, the digests cover those values.
   const damage = tail === null ? [...findDamagedLargeValues(database)].slice(0, FINDINGS_MAX) : [];
@@ -343,7 +333,7 @@ function checkJournal(database: DatabaseSync, path: string, owner: HostRow, tail
     const checkDueRows = (): void => {
       for (; row.done !== true && check.isDue(row.value); row = rows.next()) check.row(row.value);
     };
-    for (const entry of tail?.entries() ?? storedEntries(database, LAYOUT, { onDamage: () => {} })) {
+    for (const entry of tail?.entries() ?? storedEntries(database, { onDamage: () => {} })) {
       if (check.entry(entry)) checkDueRows();
     }
     check.endLedger();
@@ -405,11 +395,10 @@ function asDataView(header: Uint8Array): DataView {
   return new DataView(header.buffer, header.byteOffset, header.byteLength);
 }
 
-/** Checks the Merkle nodes, or the hash chain in layout 1. A change is reported once, not for every later entry. */
+/** Checks the Merkle nodes. A change is reported once, not for every later entry. */
 class TreeCheck {
   readonly #report: ReportFinding;
   readonly range: MerkleRange;
-  #chain: Uint8Array = LEDGER_CHAIN_START;
   #nodesMatch = true;
 
   constructor(report: ReportFinding, range: MerkleRange) {
@@ -417,24 +406,15 @@ class TreeCheck {
     this.range = range;
   }
 
-  next({ index, leaf, nodes, chain }: StoredEntry, count: number, isEntryIntact: boolean): void {
+  next({ index, leaf, nodes }: StoredEntry, count: number, isEntryIntact: boolean): void {
     // A subtree is out of place only after missing entries, which `OrderCheck` reports.
     const completed = this.range.append(leaf, this.range.size % count === 0 ? count : 1);
-    if (chain === null && this.#nodesMatch && !equalBytes(concat(...completed), nodes)) {
+    if (this.#nodesMatch && !equalBytes(concat(...completed), nodes)) {
       this.#nodesMatch = false;
       if (isEntryIntact) {
         this.#report(index, 'changed', 'its Merkle nodes do not match its leaves: this entry or an earlier one was replaced');
       }
     }
-    if (chain === null) return;
-    if (isEntryIntact && !equalBytes(ledgerChain(this.#chain, leaf, sha256), chain)) {
-      this.#report(index, 'changed', 'does not continue the hash chain: this entry or the previous one was replaced');
-    }
-    this.#chain = chain;
-  }
-
-  endsWith(root: Uint8Array | null, chain: Uint8Array | null): boolean {
-    return root === null ? equalBytes(this.#chain, chain ?? LEDGER_CHAIN_START) : equalBytes(this.range.root(), root);
   }
 }
 
@@ -446,7 +426,6 @@ class CheckpointNotesCheck {
   /** The validly signed checkpoints, whose roots `CheckpointCheck` then compares with the entries. */
   readonly due: DueCheckpoint[] = [];
   readonly #sizes = new Set<number>();
-  readonly #layout: number;
   /** The file's checkpoints of a smaller size are not read. */
   readonly #from: number;
   /** True if a checkpoint in the file has a witness's signature. */
@@ -464,14 +443,11 @@ class CheckpointNotesCheck {
     const { keys, against, witness, name, seen } = options;
     this.#report = report;
     this.#from = from;
-    this.#layout = readStoreLayout(database, path);
     this.#origin = owner === undefined ? null : ledgerOrigin(owner.realm, owner.host);
     this.#keys = readKeys(keys ?? readPublicKeyFile(path));
-    if (this.#layout > 1) {
-      const rows = database.prepare('SELECT size, note FROM checkpoint WHERE size >= ? ORDER BY size').all(from);
-      for (const { size, note } of rows as unknown as readonly { size: number; note: string }[]) {
-        this.#addCheckpoint(note, `the checkpoint at ${size}`, size);
-      }
+    const rows = database.prepare('SELECT size, note FROM checkpoint WHERE size >= ? ORDER BY size').all(from);
+    for (const { size, note } of rows as unknown as readonly { size: number; note: string }[]) {
+      this.#addCheckpoint(note, `the checkpoint at ${size}`, size);
     }
     if (against !== undefined) this.#addSavedCheckpoint(splitNotes(against));
     if (witness !== undefined) this.#checkWitness(witness, seen, name);
@@ -552,7 +528,7 @@ class CheckpointNotesCheck {
    * (which clears `instance`).
    */
   finish(length: number, owner: HostRow | undefined, collapsedSizes: Ranges): void {
-    if (this.#layout < 2 || owner === undefined) return;
+    if (owner === undefined) return;
     for (let size = CHECKPOINT_EVERY; size <= length; size += CHECKPOINT_EVERY) {
       if (size >= this.#from && !this.#sizes.has(size) && !collapsedSizes.has(size)) {
         this.#report(size, 'dropped', `the checkpoint at ${size} is missing`);

@@ -3,8 +3,8 @@
  * signed.
  */
 import type { DatabaseSync } from 'node:sqlite';
-import { hasArchive } from '../history/history-blocks.ts';
 import { withSnapshot } from '../reading.ts';
+import { hasArchive } from '../../../../migrations/runtime/embedded/store-layouts.ts';
 
 /** Call inside the transaction that opens the store. */
 export function writeLedgerName(database: DatabaseSync, name: string): void {

@@ -5,7 +5,6 @@ import { fromUtf8, hex } from '../../../../core/kernel/index.ts';
 import type { LedgerKind } from '../../../../core/protocol/index.ts';
 import { LEDGER_KINDS } from '../../../../core/protocol/ledger.ts';
 import type { LedgerEntry } from '../../../../core/ports/index.ts';
-import { readStoreLayout } from '../database.ts';
 import { letterKey } from '../history/history-index.ts';
 import { entriesNear } from '../history/history-mentions.ts';
 import { withSnapshot } from '../reading.ts';
@@ -34,7 +33,7 @@ export function readLedger(path: string, linesMax: number): LedgerPage {
   return withSnapshot(path, (database) => {
     const kinds: Partial<Record<LedgerKind, number>> = {};
     let last: LedgerEntry[] = [];
-    for (const entry of storedEntries(database, readStoreLayout(database, path))) {
+    for (const entry of storedEntries(database)) {
       const name = NAMES.get(entry.header[1] ?? 0);
       if (name === undefined) continue; // a damaged entry, which `verifyLedger` reports
       kinds[name] = (kinds[name] ?? 0) + 1;

@@ -6,19 +6,17 @@ import { openNote } from '../../../../core/protocol/checkpoint.ts';
 import { ledgerNodes } from '../../../../core/protocol/ledger.ts';
 import { checkInclusion, inclusionPath } from '../../../../core/structures/merkle.ts';
 import { sha256 } from '../../crypto/sha256.ts';
-import { type HostRow, readStoreLayout } from '../database.ts';
+import type { HostRow } from '../database.ts';
 import { readPublicKeyFile, readKeys, verifySignature } from './host-key.ts';
-import { verifyLedger, findEntryDefect } from './ledger-check.ts';
+import { findEntryDefect } from './ledger-check.ts';
 import { latestCheckpointCovering } from './proof.ts';
 import { SEGMENT_ENTRIES_MAX, Segments } from './segment.ts';
 
 /**
  * Checks the entries at `indexes` against the newest signed checkpoint, and returns a description of each problem. Entries that
- * no checkpoint covers yet are checked against the root of the last commit. A store with schema version 1 has no proofs, so it is
- * verified in full.
+ * no checkpoint covers yet are checked against the root of the last commit.
  */
 export function checkEntries(database: DatabaseSync, path: string, indexes: readonly number[]): readonly string[] {
-  if (readStoreLayout(database, path) < 2) return verifyLedger(path).findings.map(({ detail }) => detail);
   const owner = database.prepare('SELECT * FROM host').get() as unknown as HostRow;
   const newest = latestCheckpointCovering(database, owner, 0);
   const verifiedNote = newest === null ? null : openNote(newest.note, readKeys(readPublicKeyFile(path)), verifySignature, sha256);

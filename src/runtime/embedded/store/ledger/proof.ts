@@ -8,7 +8,7 @@ import { StoreError } from '../../../../core/ports/store.ts';
 import { parseNote } from '../../../../core/protocol/checkpoint.ts';
 import { ledgerNodes } from '../../../../core/protocol/ledger.ts';
 import { inclusionPath, merkleRoot } from '../../../../core/structures/merkle.ts';
-import { type HostRow, readStoreLayout } from '../database.ts';
+import type { HostRow } from '../database.ts';
 import { ledgerOrigin } from './ledger-origin.ts';
 import { withSnapshot } from '../reading.ts';
 import { keepCheckpoint, withKeptCheckpoint } from './saved-checkpoints.ts';
@@ -43,13 +43,13 @@ export class PrunedEntryError extends StoreError {
 }
 
 /**
- * Returns the proof in at most 2 log2(n) reads, or null if the entry does not exist or the store's layout predates proofs. Throws
+ * Returns the proof in at most 2 log2(n) reads, or null if the entry does not exist . Throws
  * `StoreError` if the file cannot be read, and `PrunedEntryError` if the entry was pruned.
  */
 export function proveEntry(path: string, index: number): EntryProof | null {
   return withSnapshot(path, (database) => {
     const owner = database.prepare('SELECT * FROM host').get() as unknown as HostRow | undefined;
-    if (owner === undefined || readStoreLayout(database, path) < 2) return null;
+    if (owner === undefined) return null;
     const { realm, host } = owner;
     // `Segments` reads the stored ledger. Its `place` returns an entry's leaf and Merkle nodes, which exist even after pruning.
     const segments = new Segments(database, owner);

@@ -1,10 +1,15 @@
 /**
  * Remembers the sizes of the checkpoints that were saved outside a store, so that its retention keeps the hashes that verify
- * them. In the table `saved_checkpoint`, the row with `is_upgrade` has the ledger's length when this version first opened it.
+ * them.  
  */
 import { DatabaseSync } from 'node:sqlite';
 import { SkeinError } from '../../../../core/kernel/errors.ts';
 import { StoreError } from '../../../../core/ports/store.ts';
+import {
+  hasSavedCheckpoints,
+  keepUnrecordedCheckpoints,
+  lastUnrecordedCheckpoint,
+} from '../../../../migrations/runtime/embedded/store-layouts.ts';
 import { transaction } from '../../transaction.ts';
 import { type HostRow, storeError } from '../database.ts';
 import { decodeReads } from '../encryption.ts';
@@ -20,23 +25,15 @@ CREATE TABLE saved_checkpoint (
 
 /** Creates the table if it is missing. Call it in the transaction that opens the store. */
 export function prepareSavedCheckpoints(database: DatabaseSync, ledgerLength: number): void {
-  if (hasTable(database)) return;
+  if (hasSavedCheckpoints(database)) return;
   database.exec(TABLE);
-  if (ledgerLength > 0) database.prepare('INSERT INTO saved_checkpoint VALUES (?, 1)').run(ledgerLength);
+  keepUnrecordedCheckpoints(database, ledgerLength);
 }
 
-/** Returns the saved sizes. In a store that only earlier releases have opened, any size may have been saved. */
 export function readSavedSizes(database: DatabaseSync): KeptSizes {
-  const select = (query: string): number[] =>
-    database
-      .prepare(query)
-      .all()
-      .map(({ size }) => Number(size));
-  if (!hasTable(database)) return { upTo: select('SELECT ledger_length AS size FROM host')[0] ?? 0, sizes: new Set() };
-  return {
-    upTo: Math.max(0, ...select('SELECT size FROM saved_checkpoint WHERE is_upgrade = 1')),
-    sizes: new Set(select('SELECT size FROM saved_checkpoint WHERE is_upgrade = 0')),
-  };
+  const query = 'SELECT size FROM saved_checkpoint WHERE is_upgrade = 0';
+  const rows = hasSavedCheckpoints(database) ? database.prepare(query).all() : [];
+  return { upTo: lastUnrecordedCheckpoint(database), sizes: new Set(rows.map(({ size }) => Number(size))) };
 }
 
 /** Records that the checkpoint of this size is being saved. The host may be running. Throws `StoreError`. */
@@ -80,8 +77,4 @@ export async function withKeptCheckpoint<T extends { readonly checkpoint: string
     const checkpointWarning = `the checkpoint was not recorded, so a retention may make it unverifiable: ${error.message}`;
     return { ...document, checkpointWarning };
   }
-}
-
-function hasTable(database: DatabaseSync): boolean {
-  return database.prepare(`SELECT 1 FROM sqlite_schema WHERE name = 'saved_checkpoint'`).get() !== undefined;
 }

@@ -40,7 +40,7 @@ it('reads back every entry with its index, and erased entries without their bodi
   segments.erase([...erased]);
   segments.erase([...erased]); // again, and nothing more goes
   const wanted = entries.map((one) => (erased.has(one.index) ? { ...one, body: null } : one));
-  const stored = [...storedEntries(database, 2)];
+  const stored = [...storedEntries(database)];
   expect(stored.filter(({ misfit }) => misfit !== null)).toEqual([]);
   expect(stored.map(plain)).toEqual(wanted.map(plain));
   for (const from of [0, 1, 255, 256, 2500, 2999, 3000]) {

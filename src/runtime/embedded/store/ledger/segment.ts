@@ -17,8 +17,9 @@ import type { LedgerProofData } from '../../../../core/protocol/index.ts';
 import { LEDGER_HASH_BYTES, LEDGER_HEADER_BYTES, LEDGER_LEAF_BYTES, ledgerLeafInputs } from '../../../../core/protocol/ledger.ts';
 import { merkleNodesIn, type MerkleRange } from '../../../../core/structures/merkle.ts';
 import { sha256Each, sha256Pieces } from '../../crypto/sha256-many.ts';
+import { hasArchive } from '../../../../migrations/runtime/embedded/store-layouts.ts';
 import { encryptForStore } from '../encryption.ts';
-import { DamagedBlockError, hasArchive } from '../history/history-blocks.ts';
+import { DamagedBlockError } from '../history/history-blocks.ts';
 import { blockAt, ledgerBlocks, packSegments, readSegments, type SegmentRow } from './segment-blocks.ts';
 
 /**
@@ -195,8 +196,6 @@ export class SegmentWriter {
 export interface StoredEntry extends LedgerEntry, Owner {
   /** A description of a structural defect in the entry's row, or null. */
   readonly misfit: string | null;
-  /** The entry's hash chain value. Only a store with schema version (layout) 1 has it, instead of Merkle nodes. */
-  readonly chain: Uint8Array | null;
   /** Set if the entry was pruned, so that only its leaf and nodes remain. It may stand for a collapsed subtree. */
   readonly pruned?: true;
   /** Set if the body's hash covers its plain text, and the key is not available. */
@@ -204,26 +203,15 @@ export interface StoredEntry extends LedgerEntry, Owner {
 }
 
 /**
- * Yields every entry in index order, including damaged ones, as views into its row. `layout` is the store's schema version.
+ * Yields every entry in index order, including damaged ones, as views into its row.
  *
  * By default, pruned entries are skipped, and an archive block that cannot be decoded throws. With `forVerifier`, pruned entries
  * are yielded too, and such a block is reported to `onDamage`.
  */
 export function* storedEntries(
   database: DatabaseSync,
-  layout: number,
   forVerifier?: { readonly onDamage: (error: DamagedBlockError) => void },
 ): Generator<StoredEntry> {
-  if (layout === 1) {
-    const rows = database
-      .prepare(
-        'SELECT realm, host, "index", header, body_hash AS bodyHash, body, leaf, chain, NULL AS misfit ' +
-          `FROM ledger ORDER BY realm, host, "index"`,
-      )
-      .iterate();
-    for (const row of rows as unknown as Iterable<Omit<StoredEntry, 'nodes'>>) yield { ...row, nodes: EMPTY_BYTES };
-    return;
-  }
   const owner = hasArchive(database)
     ? (database.prepare('SELECT realm, host FROM host').get() as unknown as Owner | undefined)
     : undefined;
@@ -252,7 +240,6 @@ export function* segmentEntries(row: SegmentRow, { realm, host }: Owner): Genera
       header: EMPTY_BYTES,
       bodyHash: EMPTY_BYTES,
       body: null,
-      chain: null,
       misfit: null,
       pruned: true,
     } as const;
@@ -281,7 +268,6 @@ export function* segmentEntries(row: SegmentRow, { realm, host }: Owner): Genera
       body: erased ? null : row.bodies.subarray(bodyFrom, bodyTo),
       leaf: hash(row.leaves, i),
       nodes: row.nodes.subarray(nodesFrom * LEDGER_HASH_BYTES, nodesTo * LEDGER_HASH_BYTES),
-      chain: null,
       misfit: isBodyConsistent ? (i === count - 1 ? misfit : null) : 'its body is marked as erased but is present',
     };
     bodyFrom = bodyTo;

@@ -18,7 +18,7 @@ export interface Subtree extends LedgerProofData {
 
 /** The ledger sizes whose checkpoints must stay verifiable. */
 export interface KeptSizes {
-  /** All sizes up to this one. Earlier releases did not record which checkpoints were saved. */
+  /** All sizes up to this one. */
   readonly upTo: number;
   readonly sizes: ReadonlySet<number>;
 }

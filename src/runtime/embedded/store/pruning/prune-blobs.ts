@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import type { DatabaseSync } from 'node:sqlite';
 import type { PruneRecord } from '../../../../core/ports/history.ts';
 import { blobPath } from '../../blobs.ts';
-import { type HostRow, readStoreLayout } from '../database.ts';
+import type { HostRow } from '../database.ts';
 import { asBuffer } from '../history/history-blocks.ts';
 import { journalRows } from '../history/journal-rows.ts';
 import { keptRows, openKeys, Ranges, journalRowTime } from './prune-record.ts';
@@ -131,7 +131,7 @@ function* referencingTexts(database: DatabaseSync, path: string, assume: PruneRe
     yield* [row.inputs, row.writes].map((bytes) => asBuffer(bytes).toString('latin1'));
   }
   const pruned = new Ranges(assume?.pruned ?? []);
-  for (const { index, body } of storedEntries(database, readStoreLayout(database, path))) {
+  for (const { index, body } of storedEntries(database)) {
     if (body !== null && !pruned.has(index)) yield asBuffer(body).toString('latin1');
   }
 }

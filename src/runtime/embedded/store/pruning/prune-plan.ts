@@ -8,9 +8,9 @@ import type { DatabaseSync } from 'node:sqlite';
 import type { PrunePlan } from '../../../../core/ports/history.ts';
 import { LEDGER_HASH_BYTES } from '../../../../core/protocol/ledger.ts';
 import { StoreError } from '../../../../core/ports/store.ts';
-import { type HostRow, readStoreLayout } from '../database.ts';
+import { hasArchive } from '../../../../migrations/runtime/embedded/store-layouts.ts';
+import type { HostRow } from '../database.ts';
 import { JOURNAL_BYTES_MAX, rowWeight } from '../history/history-archive.ts';
-import { hasArchive } from '../history/history-blocks.ts';
 import { type JournalRow, readJournalBlock, recentRows, START } from '../history/journal-rows.ts';
 import { findEntryDefect } from '../ledger/ledger-check.ts';
 import { LedgerPruning } from './prune-ledger.ts';
@@ -24,7 +24,7 @@ const MEMORY_SCOPE = `SELECT 1 FROM record WHERE realm = ? AND host = ? AND room
 export function planPrune(path: string, before: number, collapse = false): PrunePlan {
   return withSnapshot(path, (database) => {
     const owner = database.prepare('SELECT * FROM host').get() as unknown as HostRow | undefined;
-    if (owner === undefined || readStoreLayout(database, path) < 2) {
+    if (owner === undefined) {
       throw new StoreError('failed', `${path} must be opened by its host once before it can be pruned`);
     }
     // History that mentions an unfinished message or a dead letter is kept. If that keeps an old journal row, the ledger entry
@@ -63,7 +63,7 @@ function planLedger(
   const segments = new Segments(database, owner);
   const newest = collapse && stored !== null ? database.prepare('SELECT entry FROM pruning').get() : undefined;
   for (const found of newest === undefined ? [] : segments.entries(Number(newest['entry']), 1)) {
-    const entry = { ...found, realm: owner.realm, host: owner.host, misfit: null, chain: null };
+    const entry = { ...found, realm: owner.realm, host: owner.host, misfit: null };
     if (findEntryDefect(entry) === null) pruning.inherit(entry);
   }
   for (const row of segments.rows(0)) {

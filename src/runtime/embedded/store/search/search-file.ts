@@ -8,7 +8,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { StoreError } from '../../../../core/ports/store.ts';
 import { sqliteErrorCode, SQLITE_BUSY, transaction } from '../../transaction.ts';
-import { readStoreLayout, storeError } from '../database.ts';
+import { storeError } from '../database.ts';
 import { type DataKey, loadDataKey } from '../encryption.ts';
 import { prunedBefore } from '../history/history-blocks.ts';
 import { type Cursor, onPruneThread, rowsAfter } from '../history/history.ts';
@@ -225,7 +225,7 @@ function removeRows(database: DatabaseSync, condition: string, value: string | n
 function readJournal(store: string, cursor: string | null): JournalPage {
   const after = cursor === null ? { ...START, group: 0 } : (JSON.parse(cursor) as Cursor);
   return withSnapshot(store, (database) => {
-    const { rows, next } = readStoreLayout(database, store) < 2 ? { rows: [], next: null } : rowsAfter(database, ALL_TIME, after);
+    const { rows, next } = rowsAfter(database, ALL_TIME, after);
     const { incarnation, sequence } = rows.at(-1) ?? after;
     const end: Cursor = { incarnation, sequence, group: (next ?? after).group };
     return { rows, cursor: JSON.stringify(end), isLast: next === null, prunedBefore: prunedBefore(database) };

@@ -14,6 +14,7 @@ import type { Id, Json } from '../../../../../core/kernel/index.ts';
 import type { Context, RecordsInput } from '../../../../../core/ports/index.ts';
 import { recordValue } from '../../../../../core/ports/tables.ts';
 import { userHash } from '../../../../../core/protocol/user-key.ts';
+import { linkToParent } from '../../../../../migrations/features/fleet/engine/core/started-messages.ts';
 import { RESULT_TABLE } from '../retention/archive.ts';
 import type { Item } from '../items.ts';
 import { reportDropped } from '../reports/leftovers.ts';
@@ -139,9 +140,7 @@ export class MessageRequests {
     work.items.append(parent, { is: 'begun', ...operationIdentity(operation) }, out);
     work.waits.store(parent, { ...operationIdentity(operation), until: null, request: { is: 'result', id } }, out);
     if (child === undefined) return readResult(parent, operation.at, id, out);
-    // A child that an earlier release started does not know its parent yet.
-    child.record.parent = parent.key;
-    work.items.save(child);
+    linkToParent(child, parent, work.items);
   }
 
   #openChild(id: Id): Item | undefined {

@@ -8,6 +8,7 @@
  */
 import type { Id, Json, Millis } from '../../../../../core/kernel/index.ts';
 import type { TraceContext } from '../../../../../core/ports/index.ts';
+import type { UnhashedOutcome, UnhashedPayload } from '../../../../../migrations/features/fleet/engine/core/unhashed-states.ts';
 import type { ApprovalState } from '../approval-decision.ts';
 import type { Attributes } from '../input-options.ts';
 import { BROKER_AGENT, type FlowAgent } from '../plan.ts';
@@ -40,14 +41,14 @@ export interface FlowMessage extends TraceContext {
 }
 
 /** The payload of the activity `flow.<agent>`. */
-export interface AgentPayload {
+export interface AgentPayload extends UnhashedPayload {
   readonly message: FlowMessage;
   readonly now: Millis;
   /** The number of the attempt, starting at 1. */
   readonly attempt: number;
   /** The canary version that is to run. Absent for the stable version. */
   readonly edition?: string;
-  /** The number of this run for the message, starting at 1. Absent in an activity that record version 1 started. */
+  /** The number of this run for the message, starting at 1. A stored activity without it is started again. */
   readonly run?: number;
   /**
    * For a shard: replaces the message's idempotency key, so that it stays the same if the request is reassigned to another shard.
@@ -59,8 +60,6 @@ export interface AgentPayload {
   readonly hasSteps?: true;
   /** The owner (`<agent>/<ordering key>`) of the state to read. Absent if there is no state. */
   readonly stateOf?: string;
-  /** The owner under which an older release stored this state. It is read if `stateOf` has no state. */
-  readonly formerStateOf?: string;
   /**
    * This field and the next four are copied from the item's record:
    * - `named`: the idempotency keys of steps derive from their names instead of their positions.
@@ -105,7 +104,7 @@ export interface Emitted {
 }
 
 /** The outcome of a handler that has returned. `said` are the messages that it emitted. */
-export interface Completed {
+export interface Completed extends UnhashedOutcome {
   readonly said: readonly Emitted[];
   /**
    * Emitted messages that are too large for one outcome are sent to the actor in advance, and precede those in `said`. This has
@@ -115,8 +114,6 @@ export interface Completed {
   readonly state?: StateChange;
   /** The number of parts of the state that the handler started with. */
   readonly stateParts?: number;
-  /** Set if those parts were read from `AgentPayload.formerStateOf`. */
-  readonly isFormerState?: true;
   /** The new state of a run without a host. See `AgentPayload.memory`. */
   readonly memory?: Json;
   readonly result?: Json;

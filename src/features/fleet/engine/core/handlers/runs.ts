@@ -18,6 +18,7 @@ import { assert, type Json, type Millis } from '../../../../../core/kernel/index
 import type { Activity, Context, ActivityOutcome, FailedAttempt } from '../../../../../core/ports/index.ts';
 import { packTrace, sampledIds } from '../../../../../core/ports/trace-context.ts';
 import type { Refusal } from '../../../../../core/protocol/index.ts';
+import { deleteUnhashedState, unhashedPayload } from '../../../../../migrations/features/fleet/engine/core/unhashed-states.ts';
 import { OUTPUT_AGENT } from '../approvals.ts';
 import { BREAKER_TABLE, type BreakerStatus } from '../limits/breaker.ts';
 import { Accounting } from '../limits/accounting.ts';
@@ -193,7 +194,7 @@ export class HandlerRuns {
     if (queue.rate !== null) out.put(RATE_TABLE, name, queue.rate.record(now));
     work.keyLimits.started(item, now, out);
     if (record.log === undefined) record.now = now - work.waits.clockOffset;
-    // Only a new item gets idempotency keys by step name. One from an older record format keeps its keys by position.
+    // Only the first run may choose how idempotency keys are derived.
     if (record.run === undefined && item.failures === 0) record.named = true;
     record.edition = version;
     record.running = true;
@@ -213,7 +214,7 @@ export class HandlerRuns {
       ...work.approvals.approvalState(item.id),
     };
 
-    // A call, a retry and a message that an earlier release accepted join their thread here.
+    // A call and a retry join their thread here.
     if (hasThreads(queue.agent)) addToThread(item, work.items, out);
 
     if (version !== undefined) payload.edition = version;
@@ -233,11 +234,10 @@ export class HandlerRuns {
     if (record.resultId !== undefined || record.caller !== undefined || record.origin !== undefined) payload.hasResult = true;
     if (work.partition !== undefined && needsIsolation(item)) payload.isSuspect = true;
 
-    // Only a message with an ordering key can have a state. `former` is the key under which an older release stored it.
+    // Only a message with an ordering key can have a state.
     if (lane !== item.id && (this.states.isUsedBy(name) || queue.agent.isMetered === true)) {
-      const { owner, former } = stateOwner(name, lane);
-      payload.stateOf = owner;
-      if (former !== undefined) payload.formerStateOf = former;
+      payload.stateOf = stateOwner(name, lane).owner;
+      Object.assign(payload, unhashedPayload(name, lane));
     }
 
     const activity: Activity = {
@@ -652,8 +652,7 @@ export class HandlerRuns {
 
     this.editions.judge(item, now - from, true, now, out);
     if (done.state !== undefined) {
-      if (done.isFormerState === true) this.states.delete(stateOwner(agent, work.laneFor(item)).former!, done.stateParts!, out);
-      this.#changeState(item, done.state, done.isFormerState === true ? 0 : (done.stateParts ?? 0), out);
+      this.#changeState(item, done.state, deleteUnhashedState(agent, work.laneFor(item), done, out), out);
     }
 
     const emittedTypes = emitted.slice(0, AUDITED_TYPES_MAX).map(({ type }) => type);

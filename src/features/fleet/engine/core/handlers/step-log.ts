@@ -54,7 +54,7 @@ export interface LoggedOperation {
    * inputs.
    */
   inputs?: readonly string[];
-  /** The hash of the data with which it was last sent. Absent if an older release sent it. */
+  /** The hash of the data with which it was last sent. Without it, a replay does not compare the data. */
   dataHash?: string;
   /** The results of a `callAll`, by index. */
   parts?: Json[];

@@ -169,8 +169,7 @@ export interface ModelNote {
   /** How many prompt messages precede the new ones. They end with the model's last answer. */
   readonly earlier: number;
   /**
-   * Places the recorded messages in the prompt. Version 0.3.0 wrote no link, and recorded only the new messages. The history is
-   * the prompt without its context: the instructions and the recalled memories.
+   * Places the recorded messages in the prompt. The history is the prompt without its context: the instructions and the recalled memories.
    */
   readonly link?: {
     /** The record has the history from the index `from` on. `count` is the length of the whole history. */
@@ -275,8 +274,8 @@ export type StepRequest =
       readonly to?: string;
       readonly reserve?: Spend;
     })
-  /** Asks whether the budgets allow the operation. If not, it is paused. Only journals of earlier releases have `isOptional`. */
-  | (Operation & BudgetRequest & { readonly do: 'admit'; readonly isOptional?: boolean })
+  /** Asks whether the budgets allow the operation. If not, it is paused.  */
+  | (Operation & BudgetRequest & { readonly do: 'admit' })
   /** Reserves for a model call inside a running step, if the budgets have room or the cost is already incurred. */
   | { readonly do: 'reserve'; readonly ceiling: Spend; readonly pending: PendingCost; readonly isIncurred?: true }
   | { readonly do: 'settle'; readonly id: string; readonly isInterrupted?: true }

@@ -66,10 +66,6 @@ export class Accounting {
     }
 
     this.release(item, at, out);
-    if (report.isOptional === true) {
-      const message = `"${report.name}" was skipped, because its budget has no room`;
-      return work.endOperation(item, report, { error: { kind: 'failed', reason: 'over-budget', message } }, out);
-    }
     work.event(item, 'paused', { detail: 'it waits for room in its budget', step: report.name }, out);
     work.waits.awaitBudget(item, report, out);
   }
@@ -166,7 +162,7 @@ export class Accounting {
   ): void {
     const agent = key.slice(0, key.indexOf('/'));
     const item = this.#workload.items.get(key);
-    // An anonymous user stands for a single input. The journals of earlier releases have no `details`, and must replay unchanged.
+    // An anonymous user stands for a single input.
     const { user, correlation = '' } = item?.record ?? {};
     if (details !== undefined) {
       this.#workload.spending.add(agent, user === anonymousUser(correlation) ? undefined : user, spend, details, now, out);

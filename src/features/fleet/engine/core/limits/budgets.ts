@@ -45,7 +45,7 @@ export interface Spend {
   readonly usd?: number;
 }
 
-/** Accounts take the mark from here and not from `SpendDetails`, so that the journals of earlier releases replay unchanged. */
+/** An amount as the accounts receive it. */
 export interface ChargedSpend extends Spend {
   readonly isEstimate?: true;
 }

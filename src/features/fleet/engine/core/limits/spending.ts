@@ -36,7 +36,7 @@ export interface SpendingHead {
   readonly batch: number;
   /** The time of the first record. */
   readonly since: Millis;
-  /** Whether an earlier release, which kept no such records, had spent something before. */
+  /** Whether the budgets had counted spending before the first record. */
   readonly hasEarlier: boolean;
 }
 

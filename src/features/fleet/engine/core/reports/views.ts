@@ -49,14 +49,14 @@ export interface EndedView extends View {
   /** The partition that handled the message, if that is another one. */
   readonly remote?: number;
   readonly error?: Ending['error'];
-  /** The message's end user, or null if it has none. Absent in records of Skein 0.3.0. */
+  /** The message's end user, or null if it has none. If it is absent, only the user index knows. */
   readonly user?: string | null;
 }
 
 /** What remains to be deleted of a view that has expired. */
 export interface ExpiredView extends Pick<View, 'time' | 'attributes' | 'batches' | 'name' | 'isNameIndexed' | 'thread'> {
   readonly item: string;
-  /** Set for a message of a chat that is in no thread, to tell it from a turn of Skein 0.4.0. */
+  /** Set for a message of a chat that is known to be in no thread. */
   readonly isUnthreaded?: true;
 }
 

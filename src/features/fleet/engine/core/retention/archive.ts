@@ -6,7 +6,7 @@
  *
  * All are cold records. `out.read` requests such records, and they arrive as a later input of the actor.
  */
-import type { Id, Json, Millis } from '../../../../../core/kernel/index.ts';
+import type { Id, Millis } from '../../../../../core/kernel/index.ts';
 import type { StoredRecord } from '../../../../../core/ports/index.ts';
 import { type TableOf, recordValue } from '../../../../../core/ports/tables.ts';
 import type { View } from '../items.ts';
@@ -68,7 +68,7 @@ export interface ResultRecord extends Ending {
    * the new result.
    */
   readonly remote?: number;
-  /** The input's end user. Absent in records of Skein 0.3.0. */
+  /** The input's end user. Read it with `readParts`. */
   readonly user?: string;
   /** The input's contract, if it has an end user. A user token needs it. */
   readonly type?: string;
@@ -101,14 +101,6 @@ export class Archive {
 
   load(range: OutputRange): void {
     this.#range = range;
-  }
-
-  /** Moves an output from the table `said`, which an earlier storage format used. Call it in output order. */
-  migrate(key: string, output: Json, out: ColdEffects): void {
-    const last = Number(key);
-    out.put('said', key, null);
-    out.put(OUTPUT_TABLE, key, recordValue(OUTPUT_TABLE, output));
-    this.#setRange(this.#range.last === 0 ? last : this.#range.first, last, out);
   }
 
   publish(message: FlowMessage, out: ColdEffects): void {

@@ -11,6 +11,7 @@
 import type { Json, Millis } from '../../../../../core/kernel/index.ts';
 import type { RecordsInput, StoredRecord } from '../../../../../core/ports/index.ts';
 import { recordValue } from '../../../../../core/ports/tables.ts';
+import { hashedOwner } from '../../../../../migrations/features/fleet/engine/core/unhashed-states.ts';
 import type { ExpiryRequest } from './expiry-request.ts';
 import type { Item } from '../items.ts';
 import { isSystemAgent } from '../plan.ts';
@@ -18,13 +19,11 @@ import { STATE_TABLE, STATE_USE_TABLE, stateKey, stateOwner, type States } from 
 import { hashStateOwner, USER_TABLE } from './user-index.ts';
 import type { Workload } from '../workload.ts';
 import { hasThreads } from '../threads.ts';
-import { type EndedView, type ExpiredView, VIEW_TABLE } from '../reports/views.ts';
-import { anonymousUser } from '../users.ts';
+import { VIEW_TABLE } from '../reports/views.ts';
 import type { ColdEffects } from '../tables.ts';
 
 export const EXPIRE_READ = '#expire ';
 const VIEWS_READ = `${EXPIRE_READ}views `;
-const TURN_READ = `${EXPIRE_READ}turn `;
 const VIEWS_PER_READ = 500;
 /** The key in the user index whose value is the time at which its last search ended. */
 export const SWEPT_KEY = 'swept';
@@ -39,10 +38,9 @@ export function isExpirable(owner: string): boolean {
   return !isSystemAgent(agent) && owner !== `${agent}/all`;
 }
 
-/** The key of a state in `STATE_USE_TABLE`. It is the same for a long lane in its former, unhashed form. */
+/** The key of a state in `STATE_USE_TABLE`. */
 export function stateUseKey(owner: string): string {
-  const at = owner.indexOf('/');
-  return hashStateOwner(stateOwner(owner.slice(0, at), owner.slice(at + 1)).owner);
+  return hashStateOwner(hashedOwner(owner));
 }
 
 export class Expiry {
@@ -63,8 +61,8 @@ export class Expiry {
   }
 
   /**
-   * Takes the stored outline, and returns the fields to add to the new one. A process that records no uses, also one of an
-   * earlier release, writes the outline without them.
+   * Takes the stored outline, and returns the fields to add to the new one. A process that records no uses writes the outline
+   * without them.
    */
   load(outline: Json | undefined, now: Millis): { readonly idleSince?: Millis } {
     if (this.#idleMs === undefined) return {};
@@ -87,21 +85,8 @@ export class Expiry {
     out.read(key, { table: index === undefined ? STATE_USE_TABLE : USER_TABLE, keys: [...new Set(keys)] });
   }
 
-  /**
-   * Whether an expired view stays, because it may be a turn of a chat that Skein 0.4.0 stored. A page's turn is one. Any other view
-   * is read, and deleted after all unless it is of a user's completed turn, which the chat's state lists.
-   */
-  sparesTurn({ item, attributes, isUnthreaded }: ExpiredView, out: ColdEffects): boolean {
-    const [agent, id] = item.split('/');
-    if (attributes === undefined || isUnthreaded === true || !hasThreads(this.#work.lines.get(agent!)?.agent)) return false;
-    const isFromChatPage = 'digest' in attributes; // a chat page sets this attribute on each turn, to recognize a repeated one
-    if (!isFromChatPage) out.read(TURN_READ + (this.#reads += 1), { table: VIEW_TABLE, keys: [`${id}/${agent}`] });
-    return true;
-  }
-
   read({ key, records }: RecordsInput, now: Millis, out: ColdEffects): void {
-    if (key.startsWith(TURN_READ)) return this.#dropViews(records, now, out, isCompletedForUser);
-    if (key.startsWith(VIEWS_READ)) return this.#dropViews(records, now, out);
+    if (key.startsWith(VIEWS_READ)) return this.dropViews(records, now, out);
     const { index, idleStates = [], views = [] } = this.#requests.get(key)!;
     this.#requests.delete(key);
     if (index === undefined) return this.#deleteIdle(idleStates, views, records, now, out);
@@ -127,12 +112,12 @@ export class Expiry {
       else out.put(STATE_USE_TABLE, key, null);
     }
     if (states.length === 0) return;
-    const withWork = new Set<string>();
-    for (const item of this.#work.items.all()) {
-      const { owner, former = owner } = stateOwner(item.record.agent, this.#work.laneFor(item));
-      withWork.add(owner).add(former);
-    }
-    const idle = states.filter(([owner]) => isExpirable(owner) && !withWork.has(owner) && !inUse.has(stateUseKey(owner)));
+    const withWork = new Set(
+      Array.from(this.#work.items.all(), (item) => stateOwner(item.record.agent, this.#work.laneFor(item)).owner),
+    );
+    const idle = states.filter(
+      ([owner]) => isExpirable(owner) && !withWork.has(hashedOwner(owner)) && !inUse.has(stateUseKey(owner)),
+    );
     for (const [owner, parts] of idle) for (let part = 0; part < parts; part++) out.put(STATE_TABLE, stateKey(owner, part), null);
     // After a crash, the next search finds the views of a thread that has no state.
     for (let from = 0; idle.length > 0 && from < threadViews.length; from += VIEWS_PER_READ) {
@@ -146,10 +131,10 @@ export class Expiry {
     }
   }
 
-  #dropViews(records: readonly StoredRecord[], now: Millis, out: ColdEffects, isKept?: (view: EndedView) => boolean): void {
+  dropViews(records: readonly StoredRecord[], now: Millis, out: ColdEffects): void {
     for (const { key, value } of records) {
       const view = recordValue(VIEW_TABLE, value);
-      if (typeof view === 'string' || isKept?.(view) === true) continue;
+      if (typeof view === 'string') continue;
       this.#work.archive.dropView({ ...view, item: key.split('/').toReversed().join('/') }, now, out);
     }
   }
@@ -162,8 +147,4 @@ export class Expiry {
       out.put(STATE_USE_TABLE, stateUseKey(`${agent}/${lane}`), now);
     }
   }
-}
-
-function isCompletedForUser({ user, error, remote }: EndedView): boolean {
-  return typeof user === 'string' && !user.startsWith(anonymousUser('')) && error === undefined && remote === undefined;
 }

@@ -34,8 +34,6 @@ export type LinkKind = 'message' | 'cause' | 'state' | 'agent';
  * - `called`: the type of a contract that their messages called in another fleet
  * - `caller`: `fleet`, if a message of theirs is a call that another fleet made for the same user
  * - `database`: a database of the application in which `ctx.transaction` keeps rows for them
- *
- * These are not under `user/`, where a node of release 0.3.0 accepts only a `LinkKind`.
  */
 export type TraceKind = 'sent' | 'reader' | 'spreader' | 'called' | 'caller' | 'database';
 

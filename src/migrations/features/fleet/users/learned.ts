@@ -1,10 +1,10 @@
 /**
- * Finds in a fleet's ledger the memories that a user's messages have stored. The memory links a common memory to its user itself,
- * but 0.3.0 did not, so this is the only trace of the common and `agent` memories that it wrote.
+ * Finds in a fleet's ledger the memories that a user's messages have stored. Skein 0.3.0 did not link a common or `agent` memory to
+ * its user, so the ledger is the only trace. An erasure or an export passes these ids to the memory.
  */
-import { getField, type Json } from '../../../core/kernel/index.ts';
-import { MEMORY_AGENT } from '../memory/context-methods.ts';
-import type { UserData } from './user-data.ts';
+import { getField, type Json } from '../../../../core/kernel/index.ts';
+import { MEMORY_AGENT } from '../../../../features/fleet/memory/context-methods.ts';
+import type { UserData } from '../../../../features/fleet/users/user-data.ts';
 
 export interface LedgerEntries {
   readonly entries: readonly Json[];
