@@ -4,9 +4,6 @@ import { watchEvictions } from '../../src/features/fleet/cluster/evicted-letters
 import { enableFeatures } from '../../src/features/fleet/cluster/feature-switch.ts';
 import { everyNodeSupports, FEATURES, removeNode, writeNode } from '../../src/features/fleet/cluster/roster.ts';
 import { ensureFleetSettings } from '../../src/features/fleet/cluster/settings.ts';
-import { eraseUser } from '../../src/features/fleet/users/erase.ts';
-import { Jobs } from '../../src/features/fleet/users/jobs.ts';
-import { remoteUsers } from '../../src/features/fleet/users/methods.ts';
 import {
   countLettersByAudience,
   migrate,
@@ -22,24 +19,6 @@ import { hasCluster, ignoreLoadedAdapters, useCluster } from './cluster.ts';
 
 const REFUSED = /the node old runs an earlier version of Skein than the fleet shop .*: upgrade Skein on this node/;
 const enabled = ({ view }) => FEATURES.filter((feature) => everyNodeSupports(view, feature));
-
-it.each([
-  ['an earlier', null, [expect.stringContaining('repeat this after the upgrade')]],
-  ['the current', [], []],
-])('an erasure reports whether a node of %s release may still store blobs', async (_, blobs, unreached) => {
-  const ask = async (task) => (task.do === 'erase' ? { memories: [], unreached: [] } : task.phase === 'blobs' ? blobs : null);
-  const holders = { partitions: [], nodes: [{ name: 'a', ask }], backlogs: [], fields: { tell: 'who' }, isCluster: true };
-  expect(await eraseUser(holders, { user: 'ann', at: 1 }, { by: 'test', isRunning: true })).toMatchObject({ unreached });
-});
-
-it.each([
-  ['an earlier', { unreached: [] }, [expect.stringContaining('repeat this after the upgrade')]],
-  ['the current', { unreached: [], commonMemories: [] }, []],
-])('a client reports whether an erasure by %s release must be repeated', async (_, result, unreached) => {
-  const jobs = new Jobs();
-  const users = remoteUsers((request) => jobs.answer(request, async () => result));
-  expect(await users.forgetUser('ann')).toEqual({ commonMemories: [], unreached });
-});
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade', { timeout: 120_000 }, () => {
   const servers = useCluster({ ownServers: true });

@@ -59,10 +59,8 @@ export { isViolation, jsonSchemaValidator, type Validator } from './schemas/vali
 export {
   encodeLedgerHeader,
   LEDGER_BODY_BYTES_MAX,
-  LEDGER_CHAIN_START,
   LEDGER_HEADER_BYTES,
   LEDGER_KINDS,
-  ledgerChain,
   type LedgerHeader,
   type LedgerKind,
   ledgerLeaf,

@@ -1,14 +1,12 @@
 import { createHash } from 'node:crypto';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { fromHex, hex, sha256, utf8 } from '../kernel/index.ts';
+import { hex, sha256, utf8 } from '../kernel/index.ts';
 import {
   decodeLedgerHeader,
   encodeLedgerHeader,
-  LEDGER_CHAIN_START,
   LEDGER_HEADER_BYTES,
   LEDGER_KINDS,
-  ledgerChain,
   type LedgerHeader,
   ledgerLeaf,
 } from './ledger.ts';
@@ -131,30 +129,5 @@ describe('a ledger leaf', () => {
     const leaf = hex(ledgerLeaf(bytes, utf8('hello world'), sha256));
     expect(node('00', bytes, node(utf8('hello world')))).toBe(leaf);
     expect(node('00', bytes, node(utf8('hello World')))).not.toBe(leaf);
-  });
-});
-
-describe('the ledger chain', () => {
-  const leaves = fc.array(fc.uint8Array({ minLength: 32, maxLength: 32 }), { minLength: 1, maxLength: 12 });
-  const head = (all: readonly Uint8Array[]): string =>
-    hex(all.reduce((chain, leaf) => ledgerChain(chain, leaf, sha256), LEDGER_CHAIN_START));
-
-  it('starts from 32 zero bytes and is SHA-256(0x02 || previous || leaf)', () => {
-    const leaf = fromHex('11'.repeat(32))!;
-    expect(hex(ledgerChain(LEDGER_CHAIN_START, leaf, sha256))).toBe(node('02', '00'.repeat(32), leaf));
-  });
-
-  it('ends differently when an entry is changed, dropped, added or moved', () => {
-    fc.assert(
-      fc.property(leaves, fc.nat(), fc.nat(255), (all, pick, flip) => {
-        const i = pick % all.length;
-        const changed = all.map((leaf, at) => (at === i ? leaf.with(flip % 32, leaf[flip % 32]! ^ 1) : leaf));
-        const swapped = i > 0 ? all.with(i, all[i - 1]!).with(i - 1, all[i]!) : all;
-        expect(head(changed)).not.toBe(head(all));
-        expect(head(all.toSpliced(i, 1))).not.toBe(head(all));
-        expect(head([...all, all[i]!])).not.toBe(head(all));
-        if (i > 0 && hex(all[i]!) !== hex(all[i - 1]!)) expect(head(swapped)).not.toBe(head(all));
-      }),
-    );
   });
 });

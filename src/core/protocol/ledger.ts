@@ -193,7 +193,6 @@ function idBytes(text: string, length: number): Uint8Array {
 const LEAF_PREFIX = new Uint8Array([0x00]);
 export const LEDGER_LEAF_BYTES: number = 1 + LEDGER_HEADER_BYTES + LEDGER_HASH_BYTES;
 const scratch = new Uint8Array(LEDGER_LEAF_BYTES); // its first byte stays 0, the leaf prefix
-const CHAIN_PREFIX = new Uint8Array([0x02]); // 0x01 is taken by the Merkle log's inner nodes
 
 export function ledgerLeaf(header: Uint8Array, body: Uint8Array, hash: Hash): Uint8Array {
   return ledgerLeafFromHash(header, hash(body), hash);
@@ -272,14 +271,4 @@ export function ledgerNodes(readProofData: (index: number) => LedgerProofData): 
     assert(above >= 0 && node.length === LEDGER_HASH_BYTES, `entry ${last} does not hold its node of level ${level}`);
     return node;
   };
-}
-
-/**
- * Older ledgers used a hash chain instead of a Merkle log: chain(n) = SHA-256(0x02 || chain(n-1) || leaf(n)). This is its initial
- * value. Such ledgers are only read.
- */
-export const LEDGER_CHAIN_START: Uint8Array = new Uint8Array(32);
-
-export function ledgerChain(previous: Uint8Array, leaf: Uint8Array, hash: Hash): Uint8Array {
-  return hash(concat(CHAIN_PREFIX, previous, leaf));
 }

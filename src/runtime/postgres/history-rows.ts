@@ -139,7 +139,7 @@ export function storedEntry(from: StoredHost, row: EntryRow): StoredEntry {
   const { realm, host } = from;
   const isPruned = row.header.length === 0 && row.body === null;
   const body = from.cipher != null && isEncryptedLater(row.body) ? originalBody(from, row.body!) : row.body;
-  return { ...row, body, realm, host, misfit: null, chain: null, ...(isPruned ? { pruned: true } : {}) };
+  return { ...row, body, realm, host, misfit: null, ...(isPruned ? { pruned: true } : {}) };
 }
 
 export function isEncryptedLater(body: Uint8Array | null): boolean {

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { hex } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/index.ts';
-import { type HostRow, readStoreLayout, storeError } from '../embedded/store/database.ts';
+import { type HostRow, storeError } from '../embedded/store/database.ts';
 import { decodeReads, isEncrypted } from '../embedded/store/encryption.ts';
 import { prunedBefore } from '../embedded/store/history/history-blocks.ts';
 import { readPublicKeyFile } from '../embedded/store/ledger/host-key.ts';
@@ -104,7 +104,7 @@ function* sourceTables(source: DatabaseSync, path: string): Generator<Table> {
   yield {
     name: 'ledger_entry',
     columns: { index: 'bigint', header: 'bytea', body_hash: 'bytea', body: 'bytea', leaf: 'bytea', nodes: 'bytea' },
-    rows: mapped(storedEntries(source, readStoreLayout(source, path), { onDamage: fail }), (entry) => {
+    rows: mapped(storedEntries(source, { onDamage: fail }), (entry) => {
       const { index, header, bodyHash, body, leaf, nodes } = entry;
       return [index, header, bodyHash, body, leaf, nodes];
     }),

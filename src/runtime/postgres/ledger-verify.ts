@@ -113,7 +113,7 @@ async function checkLedger(
     check.next(isBodyUnchecked ? { ...entry, isBodyUnchecked } : entry);
     checkpoints.reached(check.range, null);
   }
-  check.endsAt({ length: head.length, root: head.root, chain: null });
+  check.endsAt({ length: head.length, root: head.root });
   checkpoints.finish(check.range.size);
   const verdict = { ...check.finish(), checkpoint: checkpoints.checkpoint, signed: checkpoints.signed };
   if (uncheckedBodies > 0) return { ...verdict, uncheckedBodies };
