@@ -74,10 +74,7 @@ interface Batch {
   chars: number;
 }
 
-interface Hooks extends Pick<
-  FlowServices,
-  'holds' | 'findRecipient' | 'readThreads' | 'replayRules' | 'transactionOwner'
-> {
+interface Hooks extends Pick<FlowServices, 'holds' | 'findRecipient' | 'readThreads' | 'replayRules' | 'transactionOwner'> {
   readonly services: HandlerServices | undefined;
   /** The budget of the whole flow. */
   readonly budget: Budget | undefined;
