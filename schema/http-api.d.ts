@@ -1428,6 +1428,23 @@ export interface paths {
         readonly patch?: never;
         readonly trace?: never;
     };
+    readonly "/api/v1/mesh/commands": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Heal or freeze a part of the standalone mesh, or give it a sentence, which may stop work but not resume it */
+        readonly post: operations["commandMesh"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
     readonly "/api/v1/coding-agents": {
         readonly parameters: {
             readonly query?: never;
@@ -2449,6 +2466,23 @@ export interface components {
             }[];
             readonly otherAttempts: number;
             readonly resetAt: string | null;
+        };
+        readonly CommandMeshRequest: {
+            /** @enum {string} */
+            readonly command: "heal" | "freeze";
+            readonly target: string;
+            readonly dryRun?: boolean;
+        } | {
+            /** @constant */
+            readonly command: "say";
+            readonly text: string;
+        };
+        readonly CommandMeshResponse: {
+            /** @description False if the mesh could not carry out the command */
+            readonly ok: boolean;
+            readonly lines: readonly string[];
+            /** @description A command to run next, or an empty string */
+            readonly next: string;
         };
         readonly CompleteCallbackResponse: {
             /** @constant */
@@ -7162,6 +7196,31 @@ export interface operations {
                 content: {
                     readonly "application/json": components["schemas"]["GetMeshResponse"];
                     readonly "text/event-stream": components["schemas"]["GetMeshResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly commandMesh: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["CommandMeshRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["CommandMeshResponse"];
                 };
             };
             readonly default: components["responses"]["Problem"];

@@ -21,9 +21,9 @@ export function findUnannouncedRemovals(release: Release, offered: readonly stri
   const isNew = entry.split('\n')[0] !== newestEntry(release.changelog).split('\n')[0];
   const announced = isNew ? withPlainPaths([...(entry.match(BLOCK) ?? []), ...(entry.match(INLINE) ?? [])].join('\n')) : '';
 
-  const removed = new Set(release.names).difference(new Set(offered));
+  const kept = new Set(offered);
   const isTaught = taughtBy(release);
-  return [...removed].filter((line) => isTaught(line) && !shows(announced, ownName(line)));
+  return release.names.filter((line) => !kept.has(line) && isTaught(line) && !shows(announced, ownName(line)));
 }
 
 /** Reads a release from the git history, without checking it out. */

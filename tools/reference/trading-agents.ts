@@ -16,7 +16,7 @@ export function tradingAgentPages(): Record<string, string> {
 }
 
 function agentPage(agent: Agent): string {
-  const { name, order, atOnce, waitingMax, timeoutMs, retry, scopes } = agent.plan;
+  const { name, order, concurrency, waitingMax, timeoutMs, retry, scopes } = agent.plan;
   const source = readSource(agent);
   const purpose = /^\/\*\*(.*?)\*\//s.exec(source)?.[1];
   if (purpose === undefined) throw new Error(`${DIRECTORY}/${name}.ts must begin with a comment that states its purpose`);
@@ -39,7 +39,7 @@ function agentPage(agent: Agent): string {
     '',
     '| Setting | Value |',
     '|---|---|',
-    `| Concurrency | ${order === 'all' ? 'One message at a time, in order' : `Up to ${atOnce} messages`} |`,
+    `| Concurrency | ${order === 'all' ? 'One message at a time, in order' : `Up to ${concurrency} messages`} |`,
     `| Queue capacity | ${waitingMax} messages |`,
     `| Timeout of an attempt | ${timeoutMs / 1000} s |`,
     `| Attempts before a dead letter | ${retry.triesMax} |`,

@@ -117,7 +117,7 @@ export {
 } from './client/client.ts';
 export { ambiguousId, findByChosenId, findRecipient, hasExpired, type IdLookup, signalSender } from './client/chosen-ids.ts';
 export { idStem } from './client/reused-ids.ts';
-export { notUpgraded, requireUser, userOfInput } from './client/user-addresses.ts';
+export { requireUser, userOfInput } from './client/user-addresses.ts';
 export { type WaitingSend, WaitingSends } from './client/admission.ts';
 export { findOwnMessage, requireOwnMessage, userView } from './client/user-view.ts';
 export type { Input } from './client/input.ts';

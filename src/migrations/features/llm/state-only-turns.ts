@@ -3,6 +3,7 @@
  * turn lacks `isKept`. A page shows it as rebuilt from that history, and a handler writes it to a stream before it shortens the state.
  * That cannot be done at open, because only a message has a stream.
  */
+import { parseJson } from '../../../core/kernel/parse-json.ts';
 import type { AgentContext } from '../../../features/fleet/engine/definition/context.ts';
 import type { Turn } from '../../../features/llm/chat/model-view.ts';
 import { asObject, type Fields } from '../../../features/llm/chat/requests.ts';
@@ -86,9 +87,5 @@ function toolOutcome(output: unknown, id: unknown): Fields {
 }
 
 function parseOrKeep(value: unknown): unknown {
-  try {
-    return typeof value === 'string' ? JSON.parse(value) : value;
-  } catch {
-    return value;
-  }
+  return typeof value === 'string' ? parseJson(value, value) : value;
 }

@@ -6,7 +6,7 @@
  * before its contract named a user.
  */
 import { flow as contracts } from '../../../../core/contracts/index.ts';
-import { type Id, InvalidDataError, type Json, SkeinError } from '../../../../core/kernel/index.ts';
+import { type Id, InvalidDataError, type Json } from '../../../../core/kernel/index.ts';
 import { type Contract, type Envelope, messageIdentityKey, scopeKey } from '../../../../core/protocol/index.ts';
 import { askHostActor } from '../../../../platform/ask.ts';
 import { ownsCommonAddress } from '../../../../migrations/features/fleet/engine/unscoped-messages.ts';
@@ -125,10 +125,4 @@ export function requireUser(contract: Contract, data: unknown, user: string | un
   if ((namedUser(contract, data) ?? user) !== user) {
     throw new InvalidDataError(`${contract.type} was not sent: its field "${contract.user}" names another user than its sender`);
   }
-}
-
-export function notUpgraded(what: string): SkeinError {
-  return new SkeinError('unavailable', `${what}: try again when every node of the cluster has been upgraded`, {
-    retryable: true,
-  });
 }

@@ -231,7 +231,7 @@ class HandlerRun implements SuspendedRun {
 
   async run(runtime: AgentRuntime): Promise<RunOutcome> {
     const { message, compensating } = this.#payload;
-    const { blobs, io } = this.#environment;
+    const { blobs, io, flow } = this.#environment;
 
     const pendingWrites = this.#publisher.takeOver();
     if (pendingWrites !== null) await pendingWrites;
