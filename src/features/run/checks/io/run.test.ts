@@ -213,5 +213,11 @@ it('a check can write to its HOME, its clone and its own directory, and has no n
     signal: new AbortController().signal,
   });
   expect(asked[0]!.env.HOME).toBe('/home/ada');
-  expect(asked[0]!.sandbox).toEqual({ mode: 'full', writable: [clone, checkout.temp], network: false, home: '/home/ada' });
+  expect(asked[0]!.sandbox).toEqual({
+    mode: 'full',
+    writable: [clone, checkout.temp],
+    network: false,
+    ports: [],
+    home: '/home/ada',
+  });
 });
