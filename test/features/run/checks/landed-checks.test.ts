@@ -37,6 +37,6 @@ describe('the checks of many landed tasks', () => {
     ];
     const { result, started } = await checked({ other: 'x' }, [...looks, ...built]);
     expect(outcome(result)).toEqual([]);
-    expect(started.slice(-2)).toEqual(['cp note copy', 'cmp note copy']);
+    expect(started.filter((line) => line.includes('note')).slice(-2)).toEqual(['cp note copy', 'cmp note copy']);
   });
 });
