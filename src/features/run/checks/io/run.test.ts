@@ -24,6 +24,13 @@ describe('the verdict of a finished check', () => {
     ['an ordinary failure', {}, 'AssertionError: 1 == 2', 'red', /AssertionError/],
     ['a failure without output', { exitCode: 7 }, '', 'red', /exit code 7/],
     [
+      'an error after quoted source',
+      {},
+      '  273 │   const error = new Error();\n  × The file is not formatted',
+      'red',
+      /^× The file/,
+    ],
+    [
       'a write that the sandbox forbids',
       {},
       "Error: EROFS: read-only file system, mkdir '/home/ada/.tool'",

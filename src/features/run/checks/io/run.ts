@@ -377,8 +377,8 @@ function describeFailures({ tests, counts }: Pick<work.CheckVerdict, 'tests' | '
 function firstError(text: string): string {
   const line = text.split('\n').find(
     (each) =>
-      // Skip passing tests, whose names may contain words like "Error".
-      (!/^\s*(?:✔|✓|√|ok )/.test(each) &&
+      // Skip passing tests and numbered lines of quoted source, which may contain words like "Error".
+      (!/^\s*(?:✔|✓|√|ok |(?:> *)?\d+ +[│|])/.test(each) &&
         /(?:^|\s|\()(?:\w*Error|error|FAIL(?:ED)?|not ok|✖|✕|×|panicked)\b/.test(each.slice(0, 1000))) ||
       /^\s*(?:✖|✕|×) /.test(each),
   );
