@@ -42,7 +42,7 @@ describe('the skein executable', () => {
   });
 
   test('skein contracts check reports a breaking change when run in a fresh process', () => {
-    const { status, stdout, stderr } = call(['contracts', 'check', 'order.intent.route.v1', 'order.intent.route.v2']);
+    const { status, stdout, stderr } = call(['contracts', 'check', 'flow.intent.take.v1', 'flow.intent.take.v2']);
     expect(status).toBe(1);
     expect(stderr).toBe('');
     expect(JSON.parse(stdout)).toMatchObject({ schema: 'skein.evolution.v1', bump: 'major' });

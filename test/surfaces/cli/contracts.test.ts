@@ -35,7 +35,7 @@ describe('skein contracts', () => {
 
   test('shows a contract by type or former name, and the newest version by default', async () => {
     for (const [word, type] of [
-      ['order.intent.route.v1', 'order.intent.route.v1'],
+      ['flow.intent.take.v1', 'flow.intent.take.v1'],
       ['order.intent.route', 'order.intent.route.v2'],
       ['system.halt.intent', 'system.intent.halt.v1'],
       ['dlq.order', 'system.dlq.letter.v1'],
