@@ -125,7 +125,7 @@ const doors: Rule = {
 const STARTS: Readonly<Record<string, number>> = {
   'src/surfaces/cli/process.ts': 18, // every call of skein
   'src/operations/repo/open.ts': 152, // whatever asks about runs: status, verify, halt
-  'src/runtime/embedded/supervisor/main.ts': 60,
+  'src/runtime/embedded/supervisor/main.ts': 61,
   'src/runtime/embedded/store/commit-thread.ts': 59,
   'src/features/run/verdict/pure-functions.ts': 30,
 };

@@ -6,6 +6,7 @@
  * directory's *epoch*, which increases whenever an agent moves. If the host answers `moved`, the message is resent as soon as the
  * directory names a newer host.
  */
+import { escapeRegExp } from '../kernel/escape-regexp.ts';
 import { host } from '../contracts/index.ts';
 import { type Id, type Json, type Millis, HighChurnMap } from '../kernel/index.ts';
 import { type Envelope, makeEnvelope, type Place, type Refusal, Routes } from '../protocol/index.ts';
@@ -54,7 +55,7 @@ export class Peers {
     this.outbox = outbox;
     this.#arm = arm;
     this.#hostAddress = `host:${options.realm}/${options.host}`;
-    this.#hostName = new RegExp(`^host:${options.realm.replace(/[^\w-]/g, '\\$&')}/[0-9a-f]{12}(?=/|$)`);
+    this.#hostName = new RegExp(`^host:${escapeRegExp(options.realm)}/[0-9a-f]{12}(?=/|$)`);
   }
 
   /**

@@ -66,3 +66,4 @@ export type { groupBy, sum } from './collections.ts';
 export type { plural } from './plural.ts';
 export type { truncate, truncateAfter, truncateWithLength } from './truncate.ts';
 export type { AnswerTo, dispatchQuery, QuestionOf } from './queries.ts';
+export type { escapeRegExp } from './escape-regexp.ts';

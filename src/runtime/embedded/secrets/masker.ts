@@ -1,4 +1,5 @@
 /** Finds and replaces secrets in text and bytes, both verbatim and in common encodings (JSON, URL, base64 and UTF-16). */
+import { escapeRegExp } from '../../../core/kernel/escape-regexp.ts';
 import type { Secret } from './classify.ts';
 
 /**
@@ -157,6 +158,6 @@ function inPieces(form: string): string[] {
 
 /** Builds a pattern that matches any of the strings, trying the longest first. */
 function alternationPattern(forms: readonly string[]): RegExp {
-  const sources = forms.toSorted((a, b) => b.length - a.length).map((form) => form.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&'));
+  const sources = forms.toSorted((a, b) => b.length - a.length).map(escapeRegExp);
   return new RegExp(sources.length === 0 ? '(?!)' : sources.join('|'), 'g');
 }

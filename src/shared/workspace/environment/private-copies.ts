@@ -17,6 +17,7 @@
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
+import { escapeRegExp } from '../../../core/kernel/escape-regexp.ts';
 import { ActivityError } from '../../../runtime/embedded/activity.ts';
 import type { Sandbox } from '../../../runtime/embedded/exec.ts';
 import { entryAt, move, namesIn, realPath, removeAll, within } from '../../../runtime/embedded/paths.ts';
@@ -238,7 +239,6 @@ export class PrivateCopies {
 }
 
 const setName = (clone: string): string => createHash('sha256').update(clone).digest('hex').slice(0, 12);
-const escapeRegExp = (text: string): string => text.replaceAll(/[\\^$.*+?()[\]{}|]/g, '\\$&');
 
 /**
  * Rewrites a shebang that the kernel would reject because the interpreter path is too long or has a space. The replacement lines

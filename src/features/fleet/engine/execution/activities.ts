@@ -10,6 +10,7 @@
  */
 import { once } from 'node:events';
 import type { RefusedInput } from '../../../../core/host/index.ts';
+import { isUnnumberedRun } from '../../../../migrations/features/fleet/engine/unnumbered-runs.ts';
 import { HighChurnMap } from '../../../../core/kernel/index.ts';
 import type { RecordWrite } from '../../../../core/ports/index.ts';
 import { parseRecordValue } from '../../../../core/ports/tables.ts';
@@ -244,7 +245,7 @@ export class FlowActivities {
       const key = `${plan.name}/${payload.message.id}`;
       // The host restarts an interrupted activity by itself, but only the actor may decide to call the handler again. So report a
       // run that was started before the load as interrupted.
-      if (payload.run === undefined || this.#runsAtLoad.get(key) === payload.run) return { interrupted: true };
+      if (isUnnumberedRun(payload) || this.#runsAtLoad.get(key) === payload.run) return { interrupted: true };
       if (this.#isHeld?.() === false) return { interrupted: true };
       this.#runsAtLoad.delete(key);
 

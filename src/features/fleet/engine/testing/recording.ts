@@ -1,5 +1,6 @@
 /** Rebuilds the inputs of past runs from a flow's journal, so that their handlers can run again without a host. */
 import type { Json } from '../../../../core/kernel/index.ts';
+import { isUnnumberedRun } from '../../../../migrations/features/fleet/engine/unnumbered-runs.ts';
 import type { RecordWrite } from '../../../../core/ports/index.ts';
 import type { Blobs } from '../../../../runtime/embedded/index.ts';
 import {
@@ -33,7 +34,7 @@ export class Recording {
    * those records were written before the start of the journal.
    */
   rebuildInput(agent: string, payload: AgentPayload, outcome: Completed): AgentPayload | null {
-    if (payload.run === undefined) return payload; // version 1 of the record format had the state in the payload
+    if (isUnnumberedRun(payload)) return payload;
     const state = [...(this.#states.get((outcome.isFormerState === true ? payload.formerStateOf : payload.stateOf) ?? '') ?? [])];
     const log = [...(this.#logs.get(`${agent}/${payload.message.id}`) ?? [])];
     if (state.length !== (outcome.stateParts ?? 0) || (payload.hasSteps === true && log.length === 0)) return null;

@@ -1,4 +1,5 @@
 /** The two sources of embeddings, an OpenAI-compatible endpoint and an AI SDK model, and the classification of their failures. */
+import { parseJsonObject } from '../../../../core/kernel/parse-json.ts';
 import { errorMessage } from '../../../../core/kernel/index.ts';
 
 const RESPONSE_BYTES_MAX = 64 * 2 ** 20; // a batch of the largest vectors takes about 10 MB
@@ -142,14 +143,6 @@ async function readBoundedBody({ body }: Response, label: string): Promise<strin
     parts.push(part);
   }
   return Buffer.concat(parts).toString();
-}
-
-function parseJsonObject(text: string): Readonly<Record<string, unknown>> | null {
-  try {
-    return Object(JSON.parse(text)) as Record<string, unknown>;
-  } catch {
-    return null;
-  }
 }
 
 function errorExplanation(body: ReturnType<typeof parseJsonObject>): string {

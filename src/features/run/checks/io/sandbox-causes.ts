@@ -4,6 +4,7 @@
  */
 import { access, constants, readdir, readFile, stat } from 'node:fs/promises';
 import { basename, extname, isAbsolute, join } from 'node:path';
+import { escapeRegExp } from '../../../../core/kernel/escape-regexp.ts';
 import type { work } from '../../../../core/contracts/index.ts';
 import { listFiles } from '../../../../shared/workspace/environment/ignored.ts';
 import { errorLines, MISSING, NOT_PERMITTED, OFFLINE, READ_ONLY, REFUSED, unsetVariable } from './error-messages.ts';
@@ -256,6 +257,6 @@ function absolutePaths(clues: readonly string[]): string[] {
 
 /** Whether the line contains `name` as a whole path component. For example, `process.env` does not mention `.env`. */
 function mentions(line: string, name: string): boolean {
-  const escaped = name.replaceAll(/[.*+?^${}()|[\]\\]/g, '\\$&');
+  const escaped = escapeRegExp(name);
   return new RegExp(`(?<![\\w.-])${escaped}${name.endsWith('/') ? '' : '(?![\\w-]|\\.\\w)'}`).test(line);
 }

@@ -8,6 +8,7 @@
 import { createHash } from 'node:crypto';
 import { readFile, writeFile } from 'node:fs/promises';
 import { extname, isAbsolute, join } from 'node:path';
+import { escapeRegExp } from '../../../../core/kernel/escape-regexp.ts';
 import { decodeText, EncodingError } from '../../../../core/kernel/decode-text.ts';
 import { programArgv } from '../programs/program-paths.ts';
 import { withoutLintIgnored } from '../programs/lint-ignores.ts';
@@ -133,7 +134,7 @@ async function loadRuleSource(argument: string): Promise<RuleSource | null> {
     (one) => /\.ya?ml$/.test(one) && directories.some((directory) => one.startsWith(`${directory}/`)),
   )) {
     const rules = (await read(file)) ?? '';
-    if (new RegExp(`^id:\\s*['"]?${argument.replaceAll(/[^\w-]/g, '\\$&')}['"]?\\s*$`, 'm').test(rules)) {
+    if (new RegExp(`^id:\\s*['"]?${escapeRegExp(argument)}['"]?\\s*$`, 'm').test(rules)) {
       return { path: file, text: rules, id: argument };
     }
   }

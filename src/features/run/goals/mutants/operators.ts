@@ -6,6 +6,7 @@
  * - code that is not expected to be tested: coverage-ignore comments, and platform or environment conditions
  */
 import type ts from 'typescript-classic';
+import { escapeRegExp } from '../../../../core/kernel/escape-regexp.ts';
 
 export interface Mutant {
   readonly path: string;
@@ -307,10 +308,6 @@ function blockLength(lines: readonly string[], from: number): number {
     n += 1;
   }
   return n;
-}
-
-function escapeRegExp(words: string): string {
-  return words.replaceAll(/[.*+?^${}()|[\]\\]/g, '\\$&');
 }
 
 export function applyMutant(text: string, mutant: Mutant): string {

@@ -1,4 +1,5 @@
 /** Builds a shell command that shows the user exactly the type errors that a types goal counted. */
+import { escapeRegExp } from '../../../../core/kernel/escape-regexp.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import type { Mode } from './compiler.ts';
 
@@ -25,7 +26,7 @@ export function showCommand({ mode, directory, files, failing, compiler, config 
   if (mode !== 'own') return `${cdPrefix}${BUNDLED_TSC} ${STRICT} ${files.map((path) => shellWord(inside(path))).join(' ')}`;
   const tsc = compiler.endsWith('of the repository') ? 'npx tsc' : BUNDLED_TSC;
   // Filter the output by path, because the configuration usually includes tests, whose errors are not counted.
-  const paths = failing.map((path) => inside(path).replace(/[\\^$.*+?()[\]{}|]/g, '\\$&'));
+  const paths = failing.map((path) => escapeRegExp(inside(path)));
   const project = config === 'jsconfig.json' ? ' -p jsconfig.json' : '';
   return `${cdPrefix}${tsc}${project} --noEmit | grep -E ${shellWord(`^(${paths.join('|')})\\(`)}`;
 }

@@ -1,4 +1,5 @@
 /** Turns CI's service containers into private services, and points a job's addresses at them. */
+import { escapeRegExp } from '../../../../../core/kernel/escape-regexp.ts';
 import type { work } from '../../../../../core/contracts/index.ts';
 import { findKind, portOf, SERVICE_TYPES } from '../services/service-table.ts';
 import type { Variables } from './ci/translation.ts';
@@ -85,7 +86,7 @@ export function redirect(text: string, name: string, services: readonly Declared
   return services.reduce((value, { service, aliases, ciPort }) => {
     if (ciPort === 0) return value;
     const port = portOf(service);
-    const alias = aliases.map((word) => word.replaceAll(/[^\w-]/g, '\\$&')).join('|');
+    const alias = aliases.map(escapeRegExp).join('|');
     // MySQL's clients take `localhost` for the socket.
     const address = (host: string): string => `${host === 'localhost' && service.kind !== 'mysql' ? host : '127.0.0.1'}:${port}`;
     const type = service.kind === 'command' ? undefined : SERVICE_TYPES[service.kind];
