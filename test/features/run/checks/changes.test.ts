@@ -29,7 +29,7 @@ describe('a change to code alone', () => {
     // The first git looks for new tags, and the last two for migrations.
     expect(started).toEqual(['git', 'git', 'sh test/all.sh', 'git', 'git']);
     await change({ 'notes.txt': 'x' }, { altersChecks: false });
-    expect(started).toEqual(['git', 'git']);
+    expect(started).toEqual(['git']);
   });
 
   it('is verified by a test that it fixes, which later changes must then pass', async () => {

@@ -38,7 +38,9 @@ export function simpleCommands(text: string): SimpleCommand[] {
     words = [];
   };
 
-  for (const { kind, source: token, value } of shellTokens(text.replaceAll('\r\n', '\n'))) {
+  // A quoted substitution is data, as in `test "$(cat result)" = 1`. The file that it reads is no part of the check.
+  const tokens = shellTokens(text.replaceAll('\r\n', '\n'), { quotedSubstitutions: false });
+  for (const { kind, source: token, value } of tokens) {
     if (kind === 'comment' || kind === 'continuation') continue;
     if (kind === 'space') {
       endWord();
