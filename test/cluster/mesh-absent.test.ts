@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { agent, fleet } from '../../src/entry/index.ts';
-import { outcomes, Switch, Vote } from '../features/fleet/mesh/meshes.ts';
+import { Switch, Vote } from '../features/fleet/mesh/meshes.ts';
 import { LONG_LEASE, remote } from '../features/fleet/mesh/remote-members.ts';
 import { until } from '../support/poll.ts';
 import { startApi } from '../surfaces/http/fixture.ts';

@@ -51,7 +51,6 @@ export function chunkDecoder(start: Uint8Array, file: string): (before: string, 
       text = before + decoder.decode(chunk, { stream: !isLast });
     } catch {
       const marked = locator.decode(withoutReplacementCharacters(chunk), { stream: !isLast });
-      // oxlint-disable-next-line no-control-regex -- a NUL is refused too, and may come first
       throw errorAt(before + marked, before.length + marked.search(/[\0\uFFFD]/));
     }
     // UTF-32, UTF-16 without its mark and most binary files decode without an error, but to NUL characters.

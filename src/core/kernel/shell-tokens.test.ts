@@ -5,7 +5,7 @@ import { singleQuoted } from './shell-quote.ts';
 
 const ofKind = (kind, ...args) => shellTokens(...args).flatMap((token) => (token.kind === kind ? token.source : []));
 const unquoted = (text) => shellTokens(text).reduce((word, { value }) => word + value, '');
-const shellText = fc.string({ unit: fc.constantFrom(...'a2 \n\\\'"$()`#;&|<>') });
+const shellText = fc.string({ unit: fc.constantFrom(...'a2 \n\\\'"$()`#;&|<>'.split('')) });
 
 it('covers any text with its tokens', () => {
   const sources = (text) => shellTokens(text).map(({ source }) => source);

@@ -19,7 +19,7 @@ const AGE_MS_MAX = 8 * 24 * 3_600_000;
 
 /** Returns null unless the text is a complete JSON object. */
 export function parseEntries(text: string): Entries | null {
-  return parseJsonObject(text) as Entries | null;
+  return parseJsonObject(text);
 }
 
 export function containsLogin(entries: Entries | null): entries is Entries {

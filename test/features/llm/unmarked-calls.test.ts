@@ -27,7 +27,7 @@ it('tool calls that release 0.5.0 was running keep their idempotency keys', asyn
   const { app, facts, keys } = await upgraded();
   await app.result(facts.payments);
   expect(keys).toHaveLength(4);
-  expect(keys.toSorted()).toEqual(facts.keys.toSorted());
+  expect(keys.toSorted((a, b) => a.localeCompare(b))).toEqual(facts.keys.toSorted((a, b) => a.localeCompare(b)));
 });
 
 it('an approved tool that has failed under release 0.5.0 is not tried again', async () => {

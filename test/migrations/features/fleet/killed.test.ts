@@ -12,9 +12,9 @@ const COPIES = 3000;
 
 /** Opens the shop, and stalls the migration of idempotency keys after its first batch. No handler gets past its first effect. */
 const STALLED_OPEN = `
-  import * as skein from '${new URL('../../../../src/entry/index.ts', import.meta.url)}';
-  import { KeyMigration } from '${new URL('../../../../src/migrations/core/host/numbered-keys.ts', import.meta.url)}';
-  import { defineShop } from '${new URL('shop.ts', import.meta.url)}';
+  import * as skein from '${new URL('../../../../src/entry/index.ts', import.meta.url).href}';
+  import { KeyMigration } from '${new URL('../../../../src/migrations/core/host/numbered-keys.ts', import.meta.url).href}';
+  import { defineShop } from '${new URL('shop.ts', import.meta.url).href}';
 
   const { step } = KeyMigration.prototype;
   KeyMigration.prototype.step = function (...args) {
