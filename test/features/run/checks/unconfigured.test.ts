@@ -6,6 +6,8 @@ import { outcome, project } from './changes.ts';
 import { Repository } from './repository.ts';
 
 const manifest = (scripts: object) => ({ 'package.json': JSON.stringify({ scripts }) });
+/** CI's steps run only in the full sandbox. */
+const sandboxed = (files, checks) => project(files, checks, 'full');
 
 describe('an optional check', () => {
   it('rejects a change that breaks it', async () => {
@@ -26,7 +28,7 @@ describe('an optional check', () => {
   });
 
   it('from CI is ignored until it passes on this machine', async () => {
-    const { change, land } = await project({
+    const { change, land } = await sandboxed({
       ...manifest({ test: 'test -f a' }),
       '.github/workflows/ci.yml': 'on: push\njobs: { a: { steps: [{ run: sh lint.sh }] } }',
       'lint.sh': '! grep -Hn bad a.c',
@@ -47,24 +49,24 @@ describe('a build check detected in a CI workflow', () => {
   const unaltered = { altersChecks: false };
 
   it('rejects a change that breaks it', async () => {
-    const { change } = await project(site);
+    const { change } = await sandboxed(site);
     expect(outcome(await change({ page: null }))).toEqual([expect.stringMatching(/^green-turned-red sh build.sh/)]);
   });
 
   it('provides its output to the tests that follow it', async () => {
-    const { baseline } = await project({ ...site, ...manifest({ test: 'test -f out' }) });
+    const { baseline } = await sandboxed({ ...site, ...manifest({ test: 'test -f out' }) });
     expect(baseline.verdicts.map(({ status }) => status)).toEqual(['green', 'green']);
   });
 
   it('blocks nothing if it fails on the base, even as the only check', async () => {
-    const { baseline, change } = await project({ '.gitlab-ci.yml': 'a: { script: sh build.sh }', 'build.sh': 'exit 1' });
+    const { baseline, change } = await sandboxed({ '.gitlab-ci.yml': 'a: { script: sh build.sh }', 'build.sh': 'exit 1' });
     expect(baseline.unusable).toBeUndefined();
     expect(baseline.notes.join()).toContain('sh build.sh does not judge changes until it passes');
     expect(outcome(await change({ b: '' }, unaltered))).toEqual([]);
   });
 
   it('is not added to explicitly configured checks', async () => {
-    const { change } = await project(site, ['test -f a']);
+    const { change } = await sandboxed(site, ['test -f a']);
     expect((await change({ page: null })).verdicts.map(({ check }) => check)).toEqual(['test -f a']);
   });
 
