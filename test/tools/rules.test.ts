@@ -141,7 +141,7 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'layers',
     'the flow imports the inference without its hook',
-    { 'src/features/fleet/engine/a.ts': "import '../../compat/inference/index.ts';" },
+    { 'src/features/fleet/engine/a.ts': "import '../../../compat/inference/index.ts';" },
     'imports compat/inference directly',
   ],
   [
