@@ -207,11 +207,12 @@ describe('in a sandbox (full)', () => {
     expect(result.stdout.toString()).toBe(`A  a\n${process.getuid!()}\n`);
   });
 
-  it.skipIf(!full)("the machine's network is reachable only on request", async () => {
+  it.skipIf(!full)("the machine's loopback is reachable only by a grant", async () => {
     const { port } = server.address() as AddressInfo;
     const script = `node -e '${ask(`"http://127.0.0.1:${port}"`)}'`;
     expect((await run(script)).stdout.toString()).toBe('ECONNREFUSED\n');
-    expect((await run(script, { network: true })).stdout.toString()).toBe('outside\n');
+    expect((await run(script, { network: true })).stdout.toString()).toBe('ECONNREFUSED\n');
+    expect((await run(script, { network: true, ports: [port] })).stdout.toString()).toBe('outside\n');
   });
 
   it.skipIf(!full || found.why !== '')('a local server works without network', async () => {
