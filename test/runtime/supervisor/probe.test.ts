@@ -8,6 +8,7 @@ import type { Sandbox } from '../../../src/runtime/embedded/exec.ts';
 import { type Probe, probe } from '../../../src/runtime/embedded/supervisor/probe.ts';
 import { detectSandbox, sandboxed } from '../../../src/runtime/embedded/supervisor/sandbox.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
+import { AS_MAC } from './as-mac.ts';
 
 async function probed(launcher: Probe['launcher'], more: Partial<Probe> = {}) {
   const parent = temporaryDirectory('probe');
@@ -39,7 +40,7 @@ describe('the self-test of a sandbox', () => {
   it.skipIf(process.platform === 'darwin')('names the reason on macOS when sandbox-exec or the package is missing', () => {
     const entry = new URL('../../../src/runtime/embedded/supervisor/sandbox.ts', import.meta.url).href;
     const detect = (before: string) => {
-      const script = `Object.defineProperty(process, 'platform', { value: 'darwin' }); ${before}
+      const script = `${AS_MAC} ${before}
         console.log(JSON.stringify(await (await import('${entry}')).detectSandbox()))`;
       return JSON.parse(spawnSync(process.execPath, ['--input-type=module', '-e', script], { encoding: 'utf8' }).stdout);
     };
@@ -59,9 +60,14 @@ describe.skipIf((await detectSandbox()).mode !== 'full')('a confined program (fu
     ['a hidden file is readable', ({ hidden }) => ({ hidden: hidden!.slice(1) })],
     ['a hidden directory is readable', ({ hidden }) => ({ hidden: hidden!.slice(0, 1) })],
     ['paths outside the workspace are writable', ({ writable }) => ({ writable: [dirname(writable[0]!)] })],
-    ['shares the network of the machine', () => ({ network: true })],
   ])('reports how a misconfigured sandbox leaks, and nothing for a correct one: "%s"', async ([reason, change]) => {
     expect(await probed(faulty(change))).toBe(reason);
+  });
+
+  it.skipIf(process.platform !== 'linux')('reports a sandbox without a network namespace', async () => {
+    const launcher = async (sandbox, cwd) =>
+      (await faulty(() => ({}))(sandbox, cwd)).filter((word) => word !== '--net' && word !== '--unshare-net');
+    expect(await probed(launcher)).toBe('shares the network of the machine');
   });
 
   it('passes although a socket of the machine disappears while the sandbox is set up', async () => {

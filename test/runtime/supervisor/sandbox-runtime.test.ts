@@ -6,6 +6,7 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { canBeNobody, confinedMachine, hasBwrap } from './confined-machine.ts';
+import { AS_MAC } from './as-mac.ts';
 
 const isRoot = process.getuid!() === 0;
 
@@ -65,7 +66,7 @@ describe.skipIf(!hasBwrap || (isRoot && !canBeNobody))('a confined program (full
 
 it('the Seatbelt profile that the package makes for macOS has the paths and the network of the sandbox', () => {
   const entry = new URL('../../../src/runtime/embedded/supervisor/sandbox-runtime.ts', import.meta.url).href;
-  const script = `Object.defineProperty(process, 'platform', { value: 'darwin' });
+  const script = `${AS_MAC}
     const backend = await (await import('${entry}')).loadSandboxRuntime();
     const sandbox = { mode: 'full', writable: ['/usr/lib'], hidden: ['/usr/share'], preserved: ['/usr/lib/[hooks]'] };
     console.log(JSON.stringify(await Promise.all([false, true].map((network) => backend.launcher({ ...sandbox, network }, '')))));`;
