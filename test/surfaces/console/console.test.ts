@@ -78,7 +78,7 @@ describe.skipIf(noChromium)('the console in a browser (chromium)', { timeout: 12
     expect((await fetch(`${origin}/api/v1/mesh`)).status).toBe(401);
     const headers = { authorization: `Bearer ${hash.slice('#k='.length)}`, 'content-type': 'application/json' };
     const body = JSON.stringify({ command: 'thaw', target: 'mesh' });
-    expect((await fetch(`${origin}/api/v1/mesh/commands`, { method: 'POST', headers, body })).status).toBe(400);
+    expect((await fetch(`${origin}/api/v1/mesh/commands`, { method: 'POST', headers, body })).status).toBe(422);
     const status = await new Promise((resolve) => {
       send(`${origin}/`, { headers: { host: 'evil.example' } }, ({ statusCode }) => resolve(statusCode)).end();
     });
