@@ -55,7 +55,7 @@ export {
 } from './schemas/contract.ts';
 export type { StandardSchema } from './schemas/standard-schema.ts';
 export { BLOB_FIELD, referencedBlob, carryingBlobs } from './stored-payload.ts';
-export { isViolation, jsonSchemaValidator, type Validator } from './schemas/validator.ts';
+export { createValidator, isViolation, jsonSchemaValidator, type Validator } from './schemas/validator.ts';
 export {
   encodeLedgerHeader,
   LEDGER_BODY_BYTES_MAX,

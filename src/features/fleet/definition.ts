@@ -12,6 +12,7 @@ import { RETENTION_RULES } from '../../runtime/embedded/store/pruning/retention.
 import { aBudget, anAgent } from './engine/definition/agent.ts';
 import type { Agent } from './engine/index.ts';
 import { findPlanProblems } from './engine/core/index.ts';
+import { someErrorClasses } from './engine/failures.ts';
 import { aFlag } from './engine/definition/flag.ts';
 import { rulesProblem } from '../memory/core/entries/conflicts.ts';
 import { anEmbeddings, aReranker, type Embeddings } from '../memory/embedding-options.ts';
@@ -59,6 +60,7 @@ export function fleet(options: FleetOptions): FleetDefinition {
     keepOutputs: aLimit,
     keepResultsMs: aLimit,
     strictReplay: is.boolean,
+    errors: someErrorClasses,
     retention: is.shape({ ...RETENTION_RULES, idleStateMs: is.number(1000, Number.MAX_SAFE_INTEGER) }),
     embeddings: anEmbeddings,
     memory: aFleetMemory,

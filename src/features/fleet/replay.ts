@@ -43,6 +43,7 @@ export async function replayFleet(definition: FleetDefinition, how: ReplayOption
       services: internals.services,
       systemOutputs,
       strictReplay: options.strictReplay,
+      errors: options.errors,
     };
     return replayWith({ ...replayOptions, home, name: options.name, agents }, services);
   });
@@ -113,6 +114,7 @@ export async function checkFleet(
     services: internals.services,
     systemOutputs,
     strictReplay: options.strictReplay,
+    errors: options.errors,
   };
   const checked = { open: 0, failing: [] as OpenDifference[] };
   for (const partition of partitions) {

@@ -11,7 +11,7 @@ import type { Execution } from '../fleet/engine/execution/execution.ts';
 import { operationsAhead } from '../fleet/engine/execution/run-log.ts';
 import { encodeValue } from '../fleet/engine/storage/values.ts';
 import { isDecision, isNotRun, StoredDecisions } from './stored-decisions.ts';
-import { type ToolCall, toolStepName, toStorable } from './tool-step.ts';
+import { type ToolCall, toolStepName, storableOutput } from './tool-step.ts';
 import { contextItem } from '../fleet/engine/execution/context-services.ts';
 import { contextState } from './run-state.ts';
 import { predates } from '../../migrations/features/llm/step-log-markers.ts';
@@ -69,7 +69,7 @@ export class InlineCall {
     if (hasNotBegun()) return await this.#skip();
     const { result } = this.#endings;
     if (this.#isAhead(result) || (!predates(this.#ctx, 'storedToolResults') && !this.#hasMovedOn())) {
-      await this.#end(result, () => (canStore(output) ? toStorable(output) : this.#lostResult()));
+      await this.#end(result, () => (canStore(output) ? storableOutput(output) : this.#lostResult()));
     }
     return output;
   }
@@ -121,7 +121,7 @@ export class InlineCall {
 
 function canStore(output: unknown): boolean {
   try {
-    return Buffer.byteLength(JSON.stringify(encodeValue(toStorable(output ?? null), 'the output'))) <= RESULT_BYTES_MAX;
+    return Buffer.byteLength(JSON.stringify(encodeValue(storableOutput(output ?? null), 'the output'))) <= RESULT_BYTES_MAX;
   } catch {
     return false;
   }

@@ -7,7 +7,7 @@ import { isFinal } from '../fleet/engine/failures.ts';
 import { parseToolValue } from '../fleet/engine/streams/model-messages.ts';
 import { NonRetryableError } from '../fleet/engine/open.ts';
 import { failRunningStep, noteStepInput } from '../fleet/engine/operations/step-runner.ts';
-import { decodeValue, encodeValue } from '../fleet/engine/storage/values.ts';
+import { decodeValue, encodeValue, toStorable } from '../fleet/engine/storage/values.ts';
 import { failedCall, restoreFailure } from './call-failures.ts';
 import { type ContextChanges, ContextTracker, isReference } from './context-changes.ts';
 import { isToolRetryable, STEP_DEFAULTS } from './retries.ts';
@@ -173,14 +173,14 @@ export class ToolSteps {
     // A later output replaces the earlier ones, so those beyond the limit can be left out. The tool may change one that it yielded.
     const noteProgress = (output: unknown): void => {
       if (charsLeft < 0 || (charsLeft -= JSON.stringify(toJson(output)).length) < 0) return;
-      progress.push(output === undefined ? null : decodeValue(encodeValue(toStorable(output), `an output of the tool ${name}`)));
+      progress.push(output === undefined ? null : toStorable(output, `an output of the tool ${name}`));
       show(output);
     };
     tracker?.begin();
     step.signal.addEventListener('abort', abandon);
     let output: unknown;
     try {
-      output = toStorable(await run(combineSignals(step.signal, callerSignal), noteProgress));
+      output = storableOutput(await run(combineSignals(step.signal, callerSignal), noteProgress));
     } catch (error) {
       if (error instanceof InvalidOptionError && isFinal(error)) refuseInToolStep(name, error.message);
       const isRetryable = callerSignal?.aborted !== true && isToolRetryable(error);
@@ -238,20 +238,12 @@ export function toJson(value: unknown): Json {
   return JSON.parse(JSON.stringify(value, (_, one: unknown) => (typeof one === 'bigint' ? String(one) : one)) ?? 'null') as Json;
 }
 
-/**
- * Converts a tool's output to a value that a step can store. An instance of a class becomes the JSON that the model would get.
- */
-export function toStorable(output: unknown): unknown {
+export function storableOutput(output: unknown): unknown {
   try {
-    if (output !== undefined) encodeValue(output, 'the output');
-    return output;
+    return output === undefined ? undefined : toStorable(output, 'the output');
   } catch {
-    try {
-      return toJson(output);
-    } catch {
-      // The step cannot store this, so the message becomes a dead letter; it is not retried, because the tool did run.
-      return output;
-    }
+    // The step cannot store this, so the message becomes a dead letter; it is not retried, because the tool did run.
+    return output;
   }
 }
 

@@ -5,12 +5,16 @@
 import { types } from 'node:util';
 import {
   CancelledError,
+  copyJson,
+  is,
   type Json,
   MessageFailedError,
   errorMessage,
   NonRetryableError,
+  type OptionRule,
   setField,
   SkeinError,
+  TimeoutError,
 } from '../../../core/kernel/index.ts';
 import { truncate } from '../../../core/kernel/truncate.ts';
 import { ActivityError } from '../../../runtime/embedded/activity.ts';
@@ -20,12 +24,45 @@ import type { StoredError } from './core/index.ts';
 const MESSAGE_CHARS_MAX = 4_096;
 const FIELDS_MAX = 16;
 const FIELD_CHARS_MAX = 256;
+/** The total size of the other fields that are kept of a listed class, and the size of a response's body. */
+const DATA_BYTES_MAX = 4_096;
 const CAUSES_MAX = 4;
 const RETRY_AFTER_MS_MAX = 1e13;
 /** Matched by code instead of class, because an agent's module may have loaded another copy of this package. */
 const FINAL_CODES: ReadonlySet<unknown> = new Set(['non-retryable', 'blob-missing', 'blob-damaged', 'payload-too-large']);
 
+/** A client's request and configuration can hold credentials. */
+const UNSTORED_FIELDS: ReadonlySet<string> = new Set(['cause', 'config', 'message', 'options', 'request', 'response', 'stack']);
+
 export { NonRetryableError };
+
+/** A class that extends `Error`. */
+export type ErrorClass = Function & { readonly prototype: Error };
+
+/** The classes that are restored without being listed. */
+export const BUILT_IN_ERRORS: readonly ErrorClass[] = [
+  EvalError,
+  RangeError,
+  ReferenceError,
+  SyntaxError,
+  TimeoutError,
+  TypeError,
+  URIError,
+];
+
+const anErrorClass = is.rule(
+  'a named class that extends Error',
+  (value) => typeof value === 'function' && value.name !== '' && value.prototype instanceof Error,
+);
+
+/** The rule for the option `errors`. */
+export const someErrorClasses: OptionRule = (value, name) => {
+  const problem = is.listOf(anErrorClass)(value, name);
+  if (problem !== null) return problem;
+  const names = [...new Set(value as ErrorClass[])].map((errorClass) => errorClass.name);
+  const repeated = names.find((className, index) => names.indexOf(className) < index);
+  return repeated === undefined ? null : `"${name}" has two classes named ${repeated}, which a stored error could not tell apart`;
+};
 
 /** A call could never start, because its ordering key is held by a message that waits for the caller. */
 export class DeadlockError extends SkeinError {
@@ -58,6 +95,20 @@ export function isFinal(thrown: unknown): boolean {
 }
 
 const OUTAGE_CODES: ReadonlySet<unknown> = new Set(['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN', 429, 503, 529]);
+/** The HTTP status in the fields of the common clients, of the error or else of its causes. */
+export function httpStatus(thrown: unknown, causes: number = CAUSES_MAX): number | undefined {
+  if (typeof thrown !== 'object' || thrown === null) return undefined;
+  try {
+    const { status, statusCode, response, $metadata, cause } = thrown as Partial<ServiceError>;
+    const found = [statusCode, status, response?.status, response?.statusCode, $metadata?.httpStatusCode].find(
+      (value) => typeof value === 'number' && value >= 100 && value <= 599,
+    );
+    return (found as number | undefined) ?? (causes > 0 ? httpStatus(cause, causes - 1) : undefined);
+  } catch {
+    return undefined;
+  }
+}
+
 /** For each error that `errorFrom` has rebuilt: whether its step has found it to be an outage. */
 const storedOutages = new WeakMap<object, boolean>();
 
@@ -113,8 +164,11 @@ export function takeDetail(error: unknown): string | undefined {
   return detail;
 }
 
-/** Converts what a step or a handler threw into its stored form. `causes` limits how many nested `cause` errors are kept. */
-export function storedError(thrown: unknown, causes: number = CAUSES_MAX): StoredError {
+/**
+ * Converts what a step or a handler threw into its stored form. `listed` are the fleet's error classes, and `causes` limits how many
+ * nested `cause` errors are kept.
+ */
+export function storedError(thrown: unknown, listed: readonly ErrorClass[] = [], causes: number = CAUSES_MAX): StoredError {
   const stored: { -readonly [K in keyof StoredError]: StoredError[K] } = {
     kind: 'step',
     message: truncate(errorMessage(thrown), MESSAGE_CHARS_MAX),
@@ -129,6 +183,14 @@ export function storedError(thrown: unknown, causes: number = CAUSES_MAX): Store
       if (name === 'message' || name === 'stack' || name.length > FIELD_CHARS_MAX) continue;
       if (isShortString || typeof value === 'boolean' || Number.isFinite(value)) setField(fields, name, value);
     }
+    // The classes are stored, so that listing another one does not send the replay of an earlier failure down a new path.
+    const classes = prototypes(thrown).flatMap(
+      (prototype) => [...listed, ...BUILT_IN_ERRORS].find((known) => known.prototype === prototype)?.name ?? [],
+    );
+    if (classes.length > 0) stored.classes = classes;
+    Object.assign(fields, responseFields(thrown));
+    if (listed.some((known) => classes.includes(known.name))) addDataFields(thrown, fields);
+
     const className = originalClassNames.get(thrown) ?? (thrown.name === 'Error' ? thrown.constructor.name : thrown.name);
     if (className !== thrown.name && className !== '') stored.className = className.slice(0, FIELD_CHARS_MAX);
     // The stack starts with the error message. Shorten the message first, or a long message would leave no room for the frames.
@@ -140,13 +202,60 @@ export function storedError(thrown: unknown, causes: number = CAUSES_MAX): Store
     }
     // An `AggregateError` without a cause uses its last error instead.
     const { cause = (thrown as Partial<AggregateError>).errors?.at?.(-1) as unknown } = thrown;
-    if (cause !== undefined && causes > 0) stored.cause = storedError(cause, causes - 1);
+    if (cause !== undefined && causes > 0) stored.cause = storedError(cause, listed, causes - 1);
     const waitMs = requestedWaitMs(thrown) ?? stored.cause?.retryAfterMs;
     if (waitMs !== undefined) stored.retryAfterMs = Math.ceil(Math.min(waitMs, RETRY_AFTER_MS_MAX));
   } catch {
     // A getter threw; what was read so far is enough.
   }
   return stored;
+}
+
+/** The prototypes of an error, from that of its own class up to `Error.prototype`, which is left out. */
+function prototypes(error: object): object[] {
+  const chain: object[] = [];
+  for (let next: unknown = Object.getPrototypeOf(error); next instanceof Error; next = Object.getPrototypeOf(next))
+    chain.push(next);
+  return chain;
+}
+
+/** What is kept of the objects in which HTTP clients describe the response. */
+function responseFields(error: object): Record<string, Json> {
+  const { response, $metadata } = error as Partial<Record<'response' | '$metadata', Readonly<Record<string, unknown>> | null>>;
+  const fields: Record<string, Json> = {};
+  if (typeof (response?.['status'] ?? response?.['statusCode']) === 'number') {
+    const names = ['status', 'statusCode', 'statusText', 'data'];
+    const kept = names.map((name) => [name, smallJson(() => response![name], DATA_BYTES_MAX)] as const);
+    fields['response'] = Object.fromEntries(kept.filter(([, value]) => value !== undefined)) as Json;
+  }
+  const httpStatusCode = $metadata?.['httpStatusCode'];
+  if (typeof httpStatusCode === 'number') fields['$metadata'] = { httpStatusCode };
+  return fields;
+}
+
+/** Adds the fields and getters whose values are JSON. A getter could not read a private field of the rebuilt error. */
+function addDataFields(error: Error, fields: Record<string, Json>): void {
+  const getters = prototypes(error).flatMap((prototype) =>
+    Object.entries(Object.getOwnPropertyDescriptors(prototype)).flatMap(([name, descriptor]) =>
+      'get' in descriptor ? [name] : [],
+    ),
+  );
+  let bytesLeft = DATA_BYTES_MAX;
+  for (const name of [...Object.keys(error), ...getters]) {
+    if (UNSTORED_FIELDS.has(name) || Object.hasOwn(fields, name)) continue;
+    const value = smallJson(() => Reflect.get(error, name), bytesLeft - name.length);
+    if (value === undefined) continue;
+    setField(fields, name, value);
+    bytesLeft -= name.length + JSON.stringify(value).length;
+  }
+}
+
+function smallJson(read: () => unknown, bytesMax: number): Json | undefined {
+  try {
+    return copyJson(read(), 'a field', bytesMax);
+  } catch {
+    return undefined;
+  }
 }
 
 /** The original class name of each error that `errorFrom` has rebuilt. */
@@ -156,21 +265,28 @@ const originalClassNames = new WeakMap<object, string>();
  * Rebuilds a stored error. The result is the same each time the handler is replayed, so that a handler which inspects it takes
  * the same path again.
  */
-export function errorFrom(stored: StoredError): Error {
+export function errorFrom(stored: StoredError, listed: readonly ErrorClass[] = []): Error {
   const { kind, message, reason, fields = {}, isFinal: wasFinal, cause, stack, className, retryAfterMs: waitMs } = stored;
   if (kind === 'cancelled') return asFinal(new CancelledError(message));
   if (kind === 'deadlock') return asFinal(new DeadlockError(message));
   if (kind === 'failed') {
     return asFinal(Object.assign(new MessageFailedError(message, reason === undefined ? {} : { reason }), fields));
   }
-  const error = new (wasFinal === true ? NonRetryableError : Error)(
-    message,
-    cause === undefined ? {} : { cause: errorFrom(cause) },
-  );
+
+  const known = [...listed, ...BUILT_IN_ERRORS];
+  const [errorClass] = (stored.classes ?? []).flatMap((name) => known.find((candidate) => candidate.name === name) ?? []);
+  const Base = wasFinal === true && errorClass === undefined ? NonRetryableError : Error;
+  const error = new Base(message, cause === undefined ? {} : { cause: errorFrom(cause, listed) });
   const copied = waitMs === undefined ? fields : { ...fields, retryAfterMs: waitMs };
-  for (const [name, value] of Object.entries(copied)) {
-    if (name !== 'name' || value !== error.name) setField(error as unknown as Record<string, unknown>, name, value);
+  if (errorClass !== undefined) Object.setPrototypeOf(error, errorClass.prototype);
+  for (const [name, value] of Object.entries(structuredClone(copied))) {
+    // An assignment would meet the accessors of the class.
+    const isInherited =
+      name === 'name' &&
+      value === (errorClass === undefined ? error.name : Object.getOwnPropertyDescriptor(errorClass.prototype, name)?.value);
+    if (!isInherited) Object.defineProperty(error, name, { value, enumerable: true, writable: true, configurable: true });
   }
+
   if (stack !== undefined) error.stack = stack;
   storedOutages.set(error, stored.isOutage === true);
   if (stored.detail !== undefined) details.set(error, stored.detail);

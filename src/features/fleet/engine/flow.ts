@@ -6,6 +6,7 @@
 import type { host as own } from '../../../core/contracts/index.ts';
 import type { HostOptions, OpenHost } from '../../../platform/open-host.ts';
 import type { Contract, DataOf } from '../../../core/protocol/index.ts';
+import type { ErrorClass } from './failures.ts';
 import type { Agent } from './definition/agent.ts';
 import type { ApprovalRequest } from './approvals/approval-setup.ts';
 import type { Budget, FlowMessage, FlowStatus } from './core/index.ts';
@@ -76,9 +77,14 @@ export interface SharedFlowOptions extends Pick<HostOptions, 'rules' | 'onAlert'
   readonly keepResultsMs?: number;
   /**
    * Makes a message a dead letter if its handler replays a call with other data than it was stored with, and makes
-   * `simulateFleet` fail on any difference between a run and its replay. Default: false, which gives a warning.
+   * `simulateFleet` fail on any difference between a run and its replay. `false` gives a warning instead. Default: true.
    */
   readonly strictReplay?: boolean;
+  /**
+   * The error classes for which `instanceof` works on the error of a step. An error is stored with the name of its class, and is
+   * rebuilt without calling the constructor. Default: only built-in classes, such as `TypeError`.
+   */
+  readonly errors?: readonly ErrorClass[];
   /**
    * Called for each output once it is durable, in order. A call that threw, or was missed because of a restart, is not repeated:
    * use `outputs()` to read what you missed. Errors of the callback become process warnings.

@@ -69,12 +69,11 @@ export class Recovery {
     };
     this.retain(item, { ...retainedFields, progress: pickProgress(record) }, out);
     work.remove(item, true, context.now, out);
-    work.reportEnding(
-      item,
-      { error: { ...handlerFailure(record.agent, record.type, refusal), ...(isHandedBack && { fields: { mayReassign } }) } },
-      context,
-      out,
-    );
+
+    const failure = handlerFailure(record.agent, record.type, refusal);
+    if (isHandedBack) work.reportEnding(item, { error: { ...failure, fields: { mayReassign } } }, context, out);
+    else if (error?.name !== 'NonDeterminismError') work.reportEnding(item, { error: failure }, context, out);
+    else work.reportEnding(item, { error: { ...failure, fields: { isMismatch: true } } }, context, out);
   }
 
   /**

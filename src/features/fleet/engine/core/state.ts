@@ -29,6 +29,11 @@ export interface StatePart {
    * `at`.
    */
   readonly middle?: { readonly from: number; readonly to: number; readonly at: number };
+  /**
+   * The fields of the initial state that the state lacked when this part was written: a list of JSON Pointers, as a stored payload.
+   * Only that of the last part counts.
+   */
+  readonly lacks?: Json;
 }
 
 /** Writes `part` at `index` and deletes the parts after it. Without a part it deletes all. */

@@ -5,6 +5,7 @@
  * The options are validated and turned into a `plan`, which the flow engine reads.
  */
 import { types } from 'node:util';
+import type { TSchema } from 'typebox';
 import {
   checkArgument,
   checkOptions,
@@ -14,7 +15,14 @@ import {
   type OptionRule,
   sha256Hex,
 } from '../../../../core/kernel/index.ts';
-import { aContract, type Contract, type DataOf, type ResultOf } from '../../../../core/protocol/index.ts';
+import {
+  aContract,
+  type Contract,
+  createValidator,
+  type DataOf,
+  type ResultOf,
+  type StandardSchema,
+} from '../../../../core/protocol/index.ts';
 import type { Acting, ActingOptions, ActionHandlers } from './actions.ts';
 import type { AgentContext } from './context.ts';
 import {
@@ -34,7 +42,7 @@ import type { NodeUpkeep } from '../operations/meter.ts';
 import { acceptPayload } from '../storage/payloads.ts';
 import { somePauses, aLimit, aPause, aTimeLimit, type Backoff, retryPolicy, timeLimit } from './retry-options.ts';
 import type { MessageOf } from './type-checks.ts';
-import { encodeValue } from '../storage/values.ts';
+import { encodeState, type StateDefinition } from '../storage/handler-state.ts';
 import { anAction, someLabels } from './member-rules.ts';
 import { type AnyHandler, runHandler } from '../execution/run-handler.ts';
 import type { FlowServices, RunIo } from '../execution/run-services.ts';
@@ -74,8 +82,16 @@ export interface AgentOptions<I extends Contracts, M, O extends Contracts = Cont
   readonly offers?: F;
   /** The contracts of the messages that the agent may emit. Default: none. */
   readonly outputs?: O;
-  /** The initial state. Each ordering key has its own; with `order: 'all'` there is one in total. Default: null. */
+  /**
+   * The initial state. Each ordering key has its own; with `order: 'all'` there is one in total. A field that you add here is
+   * added to stored states too. Default: null.
+   */
   readonly state?: M;
+  /**
+   * The schema of the state, which then has to be JSON. It parses the stored state and each new one. A state that it rejects makes
+   * the message a dead letter. Default: none.
+   */
+  readonly stateSchema?: StandardSchema<unknown, M> | TSchema;
   /** `key` (default): messages with the same ordering key are handled in order. `all`: all messages are. */
   readonly order?: 'key' | 'all';
   /** Never call the handler twice for one message: after an error, timeout, halt or crash it is a dead letter. Default: false. */
@@ -152,6 +168,8 @@ export interface Agent<I extends Contracts = Contracts, O extends Contracts = Co
   readonly isIdempotent: boolean;
   /** @internal Its handler, and that of its canary. */
   readonly handlers?: readonly AnyHandler[];
+  /** @internal Its initial state and the schema of its state. */
+  readonly state?: StateDefinition;
   /** @internal Set for an acting agent. */
   readonly acting?: Acting;
   /** @internal Inspects a cluster node, and returns the labels that the node gets as a result. */
@@ -185,6 +203,7 @@ const RULES = {
   offers: contracts,
   outputs: contracts,
   state: is.anything,
+  stateSchema: is.anything,
   order: is.oneOf('key', 'all'),
   atMostOnce: is.boolean,
   idempotent: is.boolean,
@@ -308,14 +327,23 @@ function handlingAgent(name: string, options: AnyOptions, handler: AnyHandler, r
   };
   const problem = findInvalidKeyOption(plan);
   if (problem !== null) throw new InvalidOptionError(`${owner}: ${problem}`);
-  const initialState = encodeValue(options.state ?? null, `the initial state of ${owner}`);
+  const state = defineState(name, options);
   const run = (payload: AgentPayload, io: RunIo, flow?: FlowServices): Promise<RunOutcome> => {
     const chosen = canary !== undefined && payload.edition === plan.canary?.edition ? canary.handler : handler;
-    return runHandler({ plan, handler: chosen, initialState }, payload, io, flow);
+    return runHandler({ plan, handler: chosen, state }, payload, io, flow);
   };
   const lists = { inputs: [...(inputs ?? [])], outputs: plan.outputs, offers: plan.offers ?? [] };
   const handlers = canary === undefined ? [handler] : [handler, canary.handler];
-  return { ...lists, isIdempotent: options.idempotent === true, handlers, plan, run: run as Agent['run'] };
+  return { ...lists, isIdempotent: options.idempotent === true, handlers, state, plan, run: run as Agent['run'] };
+}
+
+function defineState(agentName: string, { state = null, stateSchema }: AnyOptions): StateDefinition {
+  const name = `the state of ${agentName}`;
+  const validator = stateSchema === undefined ? null : createValidator(`the stateSchema of agent ${agentName}`, stateSchema);
+  if (state === null && validator?.check(null) === false) {
+    throw new InvalidOptionError(`agent ${agentName}: "stateSchema" does not accept null; give the initial value as "state"`);
+  }
+  return { name, validator, initial: encodeState({ name: `the initial state of agent ${agentName}`, validator }, state) };
 }
 
 /** Why the agent's `perKey` or `debounce` does not fit its contracts, or null. */

@@ -116,7 +116,8 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
   const allContracts = [...plan.inputs, ...plan.outputs, ...plan.agents.flatMap((one) => [...one.inputs, ...one.outputs])];
   warnOfTtlMax(allContracts);
   const replayRules = {
-    isStrict: options.strictReplay === true,
+    isStrict: options.strictReplay !== false,
+    errorClasses: options.errors ?? [],
     encryptedFields: [...new Set(allContracts.flatMap(({ encrypted }) => encrypted ?? []))],
     observer: options.replayObserver,
   };

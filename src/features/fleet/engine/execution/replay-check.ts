@@ -1,20 +1,52 @@
 /**
- * Checks that a replayed operation has the data with which it was stored. A difference is a warning, or an error under the option
- * `strictReplay`. A simulation adds further comparisons through `ReplayObserver`.
+ * Checks that a replayed operation has the data with which it was stored. A difference fails the message, and the messages that
+ * have called it. A simulation adds further comparisons through `ReplayObserver`.
  */
 import { type Json, NonDeterminismError } from '../../../../core/kernel/index.ts';
 import type { AgentContext } from '../definition/context.ts';
-import type { AgentPayload, FlowAgent, LoggedOperation } from '../core/index.ts';
+import type { AgentPayload, EndedEntry, Ending, FlowAgent, LoggedOperation } from '../core/index.ts';
+import { type ErrorClass, errorFrom } from '../failures.ts';
 import { hashData, matchesHash } from '../storage/data-hash.ts';
 import type { StartedOperation } from './execution-types.ts';
+import type { Execution } from './execution.ts';
 import { callerLocation } from '../source-location.ts';
 
-/** How a flow checks replays. */
+export { withGivenData } from '../storage/data-hash.ts';
+
+/** How a flow checks replays, and rebuilds stored errors. */
 export interface ReplayRules {
   readonly isStrict: boolean;
   /** The names of the fields that the flow's contracts list as `encrypted`. */
   readonly encryptedFields: readonly string[];
+  readonly errorClasses: readonly ErrorClass[];
   readonly observer?: ReplayObserver | undefined;
+}
+
+/** The options of a fleet that apply to a run without a host too. */
+export interface ReplayOptions {
+  readonly strictReplay?: boolean | undefined;
+  readonly errors?: readonly ErrorClass[] | undefined;
+}
+
+/** The rules of a run's flow, or without a host those of its options. */
+export function replayRules({ flow, io }: { flow: { replayRules: ReplayRules } | undefined; io: ReplayOptions }): ReplayRules {
+  return flow?.replayRules ?? { isStrict: io.strictReplay !== false, encryptedFields: [], errorClasses: io.errors ?? [] };
+}
+
+/**
+ * The error of a failed call. If the callee no longer matches its stored steps, this ends the caller's run instead: the callee
+ * is half done, and a `catch` or a model would take that for its answer. Retrying the caller continues the callee.
+ */
+export function callFailure(execution: Execution, ending: Ending): Error {
+  const error = errorFrom(ending.error!);
+  // A log that continues shows that a node of the previous release has let the handler go on.
+  if (ending.error!.fields?.['isMismatch'] !== true || execution.isBehindLog || execution.isReplaying) return error;
+
+  // A retry repeats the failed operations that the handler has not received.
+  const entry = ending as EndedEntry;
+  execution.log.undelivered.set(entry.at, entry);
+  execution.fail(new NonDeterminismError(error.message), entry);
+  return error;
 }
 
 /** One run (one call) of a handler. */

@@ -14,7 +14,6 @@ import { randomBytes } from 'node:crypto';
 import {
   canonicalJson,
   checkArgument,
-  copyJson,
   CancelledError,
   InvalidDataError,
   InvalidOptionError,
@@ -64,7 +63,7 @@ import {
 } from './context-services.ts';
 import { Publisher } from '../streams/publisher.ts';
 import { trackWrappedCalls } from '../operations/race.ts';
-import { ReplayCheck } from './replay-check.ts';
+import { ReplayCheck, replayRules } from './replay-check.ts';
 import { RunCleanup } from './run-cleanup.ts';
 import { RunEnvironment } from './run-environment.ts';
 import type { FlowServices, RunIo, SuspendedRun } from './run-services.ts';
@@ -72,17 +71,15 @@ import { withSignal } from './run-signal.ts';
 import { readStoredInput } from './stored-input.ts';
 import { acceptEmitOptions, type EmitOptions } from '../client/send-options.ts';
 import { transactionStep } from '../transactions/transaction-step.ts';
-import { NO_STATE, readState, stateChange, type StoredState } from '../storage/state-text.ts';
+import { HandlerState, type StateDefinition } from '../storage/handler-state.ts';
 import { acceptSpend } from '../definition/usage.ts';
 import { observeSdks } from '../spending/observe-sdks.ts';
 import { RunSpending } from '../spending/run-spending.ts';
 import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
 import { describeLeftovers, guardMethod } from './unawaited.ts';
-import { decodeValue, encodeValue } from '../storage/values.ts';
 import { hasThreads } from '../core/threads.ts';
 import { CausedWork, type WorkContract, workKey } from './work-ids.ts';
 import { hasPositionalSteps } from '../../../../migrations/features/fleet/engine/positional-steps.ts';
-import { readFormerState } from '../../../../migrations/features/fleet/engine/former-state.ts';
 
 /** How many step names of a run are listed in the ledger. */
 const AUDITED_STEPS_MAX = 100;
@@ -97,7 +94,7 @@ export type AnyHandler = (data: never, ctx: never) => unknown;
 interface Definition {
   readonly plan: FlowAgent;
   readonly handler: AnyHandler;
-  readonly initialState: Json;
+  readonly state: StateDefinition;
 }
 
 /** Runs a handler, or continues one that is suspended in memory. Rejects with an `ActivityError`. */
@@ -170,10 +167,7 @@ class HandlerRun implements SuspendedRun {
   #payload: AgentPayload;
   #environment: RunEnvironment;
   #link: StepLink;
-  #storedState: StoredState = NO_STATE;
-  /** Whether `readFormerState` has found the state, which then has to move. */
-  #isFormerState = false;
-  #newState: Json | undefined = undefined;
+  readonly #state: HandlerState;
   readonly #spending: RunSpending;
   #randomCount = 0;
   /**
@@ -196,6 +190,7 @@ class HandlerRun implements SuspendedRun {
     this.#plan = flow?.plan ?? { ...agent.plan, outputs: [...agent.plan.outputs, ...(io.systemOutputs ?? [])] };
     this.#payload = payload;
     this.#idempotencyKey = idempotencyKey;
+    this.#state = new HandlerState(agent.state);
     this.#environment = new RunEnvironment(agent.plan, io, flow);
     this.#link = flow?.link ?? offlineLink(payload.steps ?? []);
 
@@ -205,8 +200,8 @@ class HandlerRun implements SuspendedRun {
       this.#environment.renew();
     };
     const pause: Pause = (ms, then) => this.#environment.pause(ms, then);
-    const replayRules = flow?.replayRules ?? { isStrict: io.strictReplay === true, encryptedFields: [] };
-    this.#replayCheck = new ReplayCheck({ plan: agent.plan, handler: agent.handler, payload, idempotencyKey }, replayRules);
+    const rules = replayRules(this.#environment);
+    this.#replayCheck = new ReplayCheck({ plan: agent.plan, handler: agent.handler, payload, idempotencyKey }, rules);
     const execution: Execution = new Execution(this.#link, io.signal, {
       handler: agent.handler,
       canSuspend,
@@ -248,7 +243,7 @@ class HandlerRun implements SuspendedRun {
       );
     }
 
-    const state = await this.#readState();
+    const state = await this.#state.load(this.#payload, flow, blobs, throwInterrupted);
     const data = await readStoredInput(this.#plan, message, blobs);
 
     const isReplayOnly = compensating === true || io.isCheck === true;
@@ -329,7 +324,7 @@ class HandlerRun implements SuspendedRun {
       return false;
     }
     const outputs = this.#emitted.map(({ contract, data }) => [contract.type, data]);
-    return observer.wantsReplay({ outputs, state: this.#newState, result: this.#acceptResult(returned) });
+    return observer.wantsReplay({ outputs, state: this.#state.next, result: this.#acceptResult(returned) });
   }
 
   /**
@@ -349,29 +344,6 @@ class HandlerRun implements SuspendedRun {
     if (end?.is === 'threw' && end.failed === undefined && end.error !== cancelled.signal.reason) throw end.error;
   }
 
-  /**
-   * Loads the state of the message's ordering key. In a run without a host, the payload carries it in `stateParts` or `memory`.
-   */
-  async #readState(): Promise<unknown> {
-    const { stateOf, stateParts, memory } = this.#payload;
-    const { flow, blobs } = this.#environment;
-    let parts = stateParts ?? (stateOf === undefined ? undefined : await flow?.readState(stateOf).catch(throwInterrupted));
-    if (parts?.length === 0 && flow !== undefined) {
-      const former = await readFormerState(this.#payload, flow).catch(throwInterrupted);
-      this.#isFormerState = former !== null;
-      parts = former ?? parts;
-    }
-    if (parts !== undefined) this.#storedState = await readState(blobs, parts, this.#stateName);
-    const { text } = this.#storedState;
-    return decodeValue(
-      text === null ? copyJson(memory ?? this.#agent.initialState, this.#stateName) : (JSON.parse(text) as Json),
-    );
-  }
-
-  get #stateName(): string {
-    return `the state of ${this.#plan.name}`;
-  }
-
   /** Builds the handler's context. `cancelled` replaces its abort signal while the handler is only replayed. */
   #context(
     data: Json,
@@ -389,11 +361,7 @@ class HandlerRun implements SuspendedRun {
     const emit = (contract: Contract, value: unknown, options?: EmitOptions): void => this.#emit(contract, value, options);
     const setState = (value: unknown): void => {
       operations.steps.rejectInsideStep('setState');
-      try {
-        this.#newState = value === undefined ? undefined : encodeValue(value, this.#stateName);
-      } catch (error) {
-        throw asFinal(error as Error);
-      }
+      this.#state.set(value);
     };
     const step: AgentContext['step'] = (name, run, options) =>
       operations.step(name, isReplay ? (): never => notRecorded(name) : run, options) as never;
@@ -551,26 +519,15 @@ class HandlerRun implements SuspendedRun {
     return {
       isReal: this.#environment.flow?.isSimulated === false,
       reservation: async () => (await this.#environment.flow?.reservationOf(this.#payload.message.id)) ?? null,
-      checkpoint: async (value, spend, notes, details = {}) => {
-        const { blobs, flow } = this.#environment;
-        const encoded = encodeValue(value, this.#stateName);
-        const state = await stateChange(blobs, NO_STATE, encoded, this.#stateName);
-        const request = {
-          do: 'checkpoint',
-          state,
-          parts: this.#storedState.parts,
-          spend: { ...acceptSpend(spend), ...estimateFlag([details]) },
-          details,
-          notes,
-        } as const;
-        if (!(await this.#execution.send(request, JSON.stringify(request).length))) {
-          throwInterrupted('its checkpoint was not committed');
-        }
-
-        const text = JSON.stringify(encoded);
-        this.#storedState = encoded === null ? NO_STATE : { text, parts: 1, chars: text.length };
-        if ((spend.usd ?? 0) + (spend.tokens ?? 0) > 0) flow?.trace?.spend(request.spend);
-      },
+      checkpoint: (value, spend, notes, details = {}) =>
+        this.#state.checkpoint(this.#environment.blobs, value, async (state, parts) => {
+          const spent = { ...acceptSpend(spend), ...estimateFlag([details]) };
+          const request = { do: 'checkpoint', state, parts, spend: spent, details, notes } as const;
+          if (!(await this.#execution.send(request, JSON.stringify(request).length))) {
+            throwInterrupted('its checkpoint was not committed');
+          }
+          if ((spend.usd ?? 0) + (spend.tokens ?? 0) > 0) this.#environment.flow?.trace?.spend(spent);
+        }),
     };
   }
 
@@ -593,7 +550,6 @@ class HandlerRun implements SuspendedRun {
   async #complete(returned: unknown): Promise<Completed> {
     const { blobs, flow, io } = this.#environment;
     const { name } = this.#plan;
-    const stored = this.#storedState;
     const result = this.#acceptResult(returned);
 
     let emitted: Emitted[] = [];
@@ -620,13 +576,7 @@ class HandlerRun implements SuspendedRun {
 
     const done: { -readonly [K in keyof Completed]: Completed[K] } = { said: emitted };
     if (count > emitted.length) done.staged = { count: count - emitted.length, digest };
-    if (stored.parts > 0) done.stateParts = stored.parts;
-    if (this.#isFormerState) done.isFormerState = true;
-    if (this.#newState !== undefined) {
-      const before = this.#isFormerState ? NO_STATE : stored;
-      if (this.#payload.memory === undefined) done.state = await stateChange(blobs, before, this.#newState, this.#stateName);
-      else done.memory = this.#newState;
-    }
+    Object.assign(done, await this.#state.outcome(blobs));
 
     if (result !== null) done.result = staysInline(result) ? result : await storePayload(blobs, result, `the result of ${name}`);
     const steps = this.#stepNames(0);

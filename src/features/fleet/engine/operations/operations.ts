@@ -41,7 +41,8 @@ import { InvalidSignal } from '../execution/execution-results.ts';
 import { asFinal, errorFrom } from '../failures.ts';
 import type { MapItem } from './map-items.ts';
 import { startMap } from './map.ts';
-import { acceptPayload, loadPayload, staysInline, storePayload } from '../storage/payloads.ts';
+import { callFailure, withGivenData } from '../execution/replay-check.ts';
+import { acceptPayload, loadPayload, parseStoredResult, staysInline, storePayload } from '../storage/payloads.ts';
 import { startRace } from './race.ts';
 import { somePauses, aLimit, aTimeLimit, timeLimit } from '../definition/retry-options.ts';
 import { authorizationName, type Decision, DECISION, type DecisionOptions } from '../execution/run-log.ts';
@@ -235,7 +236,9 @@ export class Operations {
   call(contract: Contract, data: unknown): Promise<unknown> {
     this.#checkCall('call', contract);
     const description = `the result of ${contract.type}`;
-    return this.#call('call', contract, [data], 1, ({ value = null }) => this.#load(value, description, (result) => result));
+    return this.#call('call', contract, [data], 1, ({ value = null }) =>
+      this.#load(value, description, (result) => parseStoredResult(contract, result)),
+    );
   }
 
   callAll(contract: Contract, list: readonly unknown[], options: CallAllOptions = {}): Promise<unknown> {
@@ -244,9 +247,10 @@ export class Operations {
     const concurrency = options?.concurrency === Infinity ? { concurrency: Math.max(1, list.length) } : options;
     checkOptions<CallAllOptions>('callAll', concurrency, { concurrency: is.integer(1) });
     return this.#call('callAll', contract, list, concurrency.concurrency ?? CALL_CONCURRENCY, async (_, parts) => {
-      const results: Json[] = [];
+      const results: unknown[] = [];
       for (const part of parts) {
-        results.push(await loadPayload(this.#options.environment().blobs, part, `a result of ${contract.type}`));
+        const result = await loadPayload(this.#options.environment().blobs, part, `a result of ${contract.type}`);
+        results.push(parseStoredResult(contract, result));
       }
       return results;
     });
@@ -277,7 +281,7 @@ export class Operations {
       return { id };
     };
 
-    return execution.markRequest(execution.start('step', `start ${type}`, begin, decode, copy));
+    return execution.markRequest(execution.start('step', `start ${type}`, begin, decode, withGivenData(copy, data)));
   }
 
   /**
@@ -423,7 +427,7 @@ export class Operations {
     };
 
     const decodeEnding: DecodeEnding = (ending, parts) => {
-      if (ending.error !== undefined) throw errorFrom(ending.error);
+      if (ending.error !== undefined) throw callFailure(execution, ending);
       return decode(ending, parts);
     };
 
@@ -432,7 +436,7 @@ export class Operations {
       meshRequest === undefined ? contract.type : `${meshRequest.kind} ${meshRequest.type}`,
       begin,
       decodeEnding,
-      kind === 'call' ? copies[0] : copies,
+      kind === 'call' ? withGivenData(copies[0]!, list[0]) : withGivenData(copies, list),
     );
   }
 

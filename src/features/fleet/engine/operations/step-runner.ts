@@ -35,7 +35,15 @@ import type { CallEstimate } from '../core/limits/budgets.ts';
 import { type SettleCall, StepBudget } from './step-budget.ts';
 import type { BeginOperation } from '../execution/execution-types.ts';
 import type { Execution } from '../execution/execution.ts';
-import { asFinal, errorFrom, isStorageFailure, NonRetryableError, showsOutage, storedError } from '../failures.ts';
+import {
+  asFinal,
+  type ErrorClass,
+  errorFrom,
+  isStorageFailure,
+  NonRetryableError,
+  showsOutage,
+  storedError,
+} from '../failures.ts';
 import { type MapItem, placeInTool, type ToolScope } from './map-items.ts';
 import { loadPayload, storePayload, textStaysInline } from '../storage/payloads.ts';
 import { currentBranch, unrecorded } from '../inference.ts';
@@ -44,7 +52,8 @@ import { retryPolicy } from '../definition/retry-options.ts';
 import type { RunEnvironment } from '../execution/run-environment.ts';
 import { withSignal } from '../execution/run-signal.ts';
 import type { RunSpending, SpendingStep } from '../spending/run-spending.ts';
-import { decodeValue, encodeValue, readableValue } from '../storage/values.ts';
+import { replayRules } from '../execution/replay-check.ts';
+import { decodeValue, encodeResult, readableValue } from '../storage/values.ts';
 import {
   hasPositionalSteps,
   positionalKey,
@@ -297,7 +306,7 @@ export class StepRunner {
     };
 
     const decode = ({ value, error }: { readonly value?: Json; readonly error?: StoredError }): unknown => {
-      if (error !== undefined) throw errorFrom(error);
+      if (error !== undefined) throw errorFrom(error, replayRules(environment()).errorClasses);
       if (value === undefined) return undefined;
       if (isSharedResult(value)) {
         throw new StorageError(`cannot read ${resultName(name)}: an earlier step's record is damaged; run skein verify`);
@@ -382,13 +391,14 @@ export class StepRunner {
         if (execution.isOver) return;
 
         const isModelCall = plan.estimate !== undefined || scopes.some(({ calls }) => calls !== undefined);
+        const { errorClasses } = replayRules(environment);
         const error =
           plan.shouldRetry === undefined
             ? {
-                ...storedError(thrown),
+                ...storedError(thrown, errorClasses),
                 ...(retry === null && !isModelCall && showsOutage(thrown) && { isOutage: true as const }),
               }
-            : await classifyError(plan, thrown);
+            : await classifyError(plan, thrown, errorClasses);
         const failures = logged?.failures ?? 0;
         const ms = retry === null || error.isFinal === true ? null : pauseBeforeRetry(idempotencyKey, retry, failures, error);
         if (ms !== null) {
@@ -406,7 +416,7 @@ export class StepRunner {
       }
 
       try {
-        result = value === undefined ? null : JSON.stringify(encodeValue(value, description));
+        result = value === undefined ? null : JSON.stringify(encodeResult(value, description));
       } catch (error) {
         // The step's function succeeded, so the handler must not see this as a failed step.
         return execution.fail(error, operation);
@@ -503,8 +513,12 @@ export class StepRunner {
 }
 
 /** The stored form of what a step threw, which is final unless the step's `shouldRetry` accepts it. */
-async function classifyError({ name, shouldRetry }: StepPlan, thrown: unknown): Promise<StoredError> {
-  const error = storedError(thrown);
+async function classifyError(
+  { name, shouldRetry }: StepPlan,
+  thrown: unknown,
+  classes: readonly ErrorClass[],
+): Promise<StoredError> {
+  const error = storedError(thrown, classes);
   try {
     return error.isFinal === true || (await shouldRetry!(thrown)) ? error : { ...error, isFinal: true };
   } catch (problem) {

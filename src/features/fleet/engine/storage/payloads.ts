@@ -67,6 +67,26 @@ export function acceptPayload(
   return copy;
 }
 
+/**
+ * Reads a stored value under the schema that the code has now. What the schema accepts unchanged has been transformed already, and
+ * keeps the fields that the schema does not know.
+ *
+ * @throws InvalidDataError
+ */
+export function parseStored(validator: Pick<Validator, 'check' | 'parse'>, value: unknown, description: string): unknown {
+  return validator.check(value) ? value : validator.parse(value, description);
+}
+
+/** @throws InvalidDataError if the contract rejects the stored result of a call. */
+export function parseStoredResult({ type, result }: Pick<Contract, 'type' | 'result'>, value: Json): unknown {
+  try {
+    return result === null ? value : parseStored(result, value, `the stored result of ${type}`);
+  } catch (cause) {
+    const advice = `make the schema accept or convert it and retry the dead letter, or retry with --from ${JSON.stringify(type)} to call again`;
+    throw new InvalidDataError(`${errorMessage(cause)}; ${advice}`, { cause });
+  }
+}
+
 /** Whether `storePayload` would return the value itself. Lets a hot path skip the promise. */
 export function staysInline(value: Json, contract?: ContractKeys): boolean {
   return !hasBlobField(value) && fits(value, contract?.risk === 'gated' ? GATED_CHARS_MAX : INLINE_CHARS_MAX);

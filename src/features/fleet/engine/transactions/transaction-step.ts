@@ -12,7 +12,7 @@ import { userHash } from '../../../../core/protocol/user-key.ts';
 import type { FlowMessage } from '../core/index.ts';
 import type { AgentRuntime, Step } from '../definition/context.ts';
 import { asFinal, NonRetryableError } from '../failures.ts';
-import { decodeValue, encodeValue } from '../storage/values.ts';
+import { decodeValue, encodeResult } from '../storage/values.ts';
 import { type TransactionOwner, TransactionTable } from './transaction-table.ts';
 import type { PostgresClient, PostgresPool } from './types.ts';
 
@@ -133,7 +133,7 @@ function sealResult(value: unknown, secret: Buffer): Buffer | null {
   if (value === undefined) return null;
   let text: string;
   try {
-    text = JSON.stringify(encodeValue(value, 'the result of the transaction'));
+    text = JSON.stringify(encodeResult(value, 'the result of the transaction'));
   } catch (error) {
     throw asFinal(error as Error);
   }

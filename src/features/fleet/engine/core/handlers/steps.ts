@@ -58,6 +58,8 @@ export interface StoredError {
   readonly isOutage?: true;
   /** The name of its class, if that is not its `name`. */
   readonly className?: string;
+  /** The names of the listed and built-in error classes of which it was an instance, the most specific first. */
+  readonly classes?: readonly string[];
   readonly stack?: string;
   readonly cause?: StoredError;
   readonly retryAfterMs?: number;
