@@ -54,7 +54,6 @@ const PATTERNS = {
     'test/real/kubernetes/**',
   ],
   fleet: [
-    'src/compat/inference/**',
     '{src,test}/features/{fleet,decide}/**',
     'test/chaos/{fleet-kill,flood}',
     'test/manual/{approvals,budgets,decide,external-agents,feature-flags,fleets,flows,guides-fleet,soak,testing}',

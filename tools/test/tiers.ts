@@ -61,7 +61,7 @@ export const SLOW: readonly string[] = [
   'test/public-api/{entry-points,full-disk,hostile-values,long-lists}.test.ts',
   'test/features/fleet/{addressing,calls,client,failure-model,many-dead-letters,real-failures,flags,gather,memory,order-approvals,restored-data,schedules,shared-state,stored-schedules,user-model,user-namespaces,work-ids,external/*,partition/partitions}.test.ts',
   'test/{runtime/proxy/clients,features/forges/gitlab-polls}.test.ts',
-  'test/features/fleet/engine/{approvals,calls,compensations,data,explicit-identity,lost-waits,map,parallel-steps,recovery,retention,steps,storm-handlers,worker-pools}.test.ts',
+  'test/features/fleet/engine/{approvals,calls,compensations,data,explicit-identity,lost-waits,map,parallel-steps,plain-promises,recovery,retention,steps,storm-handlers}.test.ts',
   'test/runtime/store/prune.test.ts',
   'test/features/shards/{halts,requests}.test.ts',
   'test/surfaces/cli/{home,mesh-module,plain-output,soak,up}.test.ts',
@@ -170,7 +170,7 @@ export const ISOLATED: readonly string[] = ['test/features/fleet/tracing/*.test.
 
 /** The gate or `full` runs a few seeds of each; `npm run test:chaos` runs them again with many. */
 export const SEEDED: readonly string[] = [
-  'test/features/fleet/{addressing,failure-model,testing,user-model}.test.ts',
+  'test/features/fleet/{addressing,engine/plain-promises,failure-model,testing,user-model}.test.ts',
   'test/{runtime/proxy/clients,features/forges/gitlab-polls}.test.ts',
   'test/core/host/cold-records.test.ts',
   'src/features/memory/core/{convergence,entries/fact-periods}.test.ts',

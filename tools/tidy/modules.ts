@@ -25,8 +25,6 @@ const SURFACE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
 export const PUBLIC_API: readonly string[] = ['entry'];
 /** The fleet's engine imports nothing else of the fleet, and follows the rules of a feature. */
 const ENGINE = 'features/fleet/engine';
-/** The one import of `compat/` by a feature. The engine's project refers to that module for the sake of this file. */
-export const INFERENCE_HOOK = { file: 'src/features/fleet/engine/inference.ts', from: ENGINE, to: 'compat/inference' } as const;
 /** The layers in which each folder is a module. */
 const DIVIDED_LAYERS = /^(?:core|runtime|shared|features|operations|compat|surfaces)$/;
 
@@ -67,8 +65,6 @@ export function mayImport(from: string, to: string): boolean {
   const toPart = toParts.at(-1);
   if (FOUNDATION.includes(to)) return !FOUNDATION.includes(from) || FOUNDATION.indexOf(to) < FOUNDATION.indexOf(from);
   if (PUBLIC_API.includes(from)) return toLayer !== 'surfaces' && to !== 'entry';
-  if (from === INFERENCE_HOOK.to) return to === `${ENGINE}/core`;
-  if (to === INFERENCE_HOOK.to) return from === INFERENCE_HOOK.from;
   if (layer === 'compat') {
     // A part of `compat/` follows the rules of the feature with its name, and may import that feature.
     // `compat/shards` adapts shards to fleets, so its feature is the fleet.

@@ -6,7 +6,7 @@ import { posix } from 'node:path';
 import { BUNDLED_PACKAGES } from '../build/packages.ts';
 import { findOwner } from '../test/capabilities.ts';
 import type { Finding, RepositoryFile, Rule } from './files.ts';
-import { INFERENCE_HOOK, isDeterministic, isModule, mayImport, moduleOf, PUBLIC_API, resolveImport } from './modules.ts';
+import { isDeterministic, isModule, mayImport, moduleOf, PUBLIC_API, resolveImport } from './modules.ts';
 import type { Token } from './tokens.ts';
 
 /** One finding for every file and line that `look` reports. */
@@ -57,8 +57,6 @@ const arrows: Rule = {
           line,
           `${from} may not import ${to}: communicate through a contract, or move the code to where both may import it`,
         );
-      } else if (from === INFERENCE_HOOK.from && to === INFERENCE_HOOK.to && file.path !== INFERENCE_HOOK.file) {
-        report(line, `imports ${to} directly: import ${INFERENCE_HOOK.file} instead`);
       }
     }
   }),

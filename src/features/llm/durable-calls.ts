@@ -20,6 +20,7 @@ import {
   type ModelUsage,
   type TokenPrice,
 } from '../fleet/engine/definition/usage.ts';
+import { messageRole } from '../fleet/engine/streams/model-messages.ts';
 import { hasListPrice } from '../../shared/llm/model-prices.ts';
 import type { CallEstimate } from '../fleet/engine/core/limits/budgets.ts';
 import { CallEstimator } from '../fleet/engine/spending/call-estimates.ts';
@@ -171,6 +172,8 @@ export class DurableCalls {
   constructor(owner: string, ctx: DurableContext, options: DurableOptions, sdk: () => object = () => ({})) {
     checkArgument(owner, 'ctx', ctx, aContext);
     checkOptions<DurableOptions>(owner, options, DURABLE_RULES);
+    // An SDK that streams calls the model outside the handler's stack.
+    runServices(ctx)?.execution.guard.noteCaller();
     this.#ctx = ctx;
     this.decisions = new StoredDecisions(ctx);
     this.#options = options;
@@ -211,7 +214,8 @@ export class DurableCalls {
       }
     };
     try {
-      return await this.#ctx.step(call.kind ?? 'model', attempt, { ...STEP_DEFAULTS, ...this.#options.modelStep, estimate });
+      const identify = (): string => identifyModelCall(call);
+      return await this.#ctx.step(call.kind ?? 'model', attempt, { ...STEP_DEFAULTS, ...this.#options.modelStep, estimate, identify });
     } catch (error) {
       const { thrown, wasAborted } = restoreFailure(error, this.#sdk());
       if (wasAborted === true) call.onAborted?.();
@@ -436,4 +440,11 @@ function hasTokens({ inputTokens = 0, outputTokens = 0, totalTokens = 0 }: Model
 /** The length of a stored response, without the parts that only describe how it was sent. */
 function answerChars(output: unknown): number {
   return JSON.stringify((output as { readonly content?: unknown } | null)?.content ?? output).length;
+}
+
+/** A call that continues after a tool is identified by that tool's result, so that a deploy can still change the instructions. */
+function identifyModelCall({ model, messages, prompt }: ModelCall<unknown>): string {
+  const last = messages.at(-1);
+  if (last !== undefined && messageRole(last) === 'tool') return JSON.stringify(toJson(last));
+  return JSON.stringify(toJson([model, messages.length > 0 ? messages : prompt]));
 }

@@ -6,6 +6,7 @@
 import type { AgentContext } from '../fleet/engine/index.ts';
 import { errorMessage, PAYLOAD_BYTES_MAX, sha256Hex } from '../../core/kernel/index.ts';
 import type { LoggedOperation } from '../fleet/engine/core/index.ts';
+import { skeinPartRoot } from '../fleet/engine/execution/call-sites.ts';
 import { skipStored, startAnywhere } from '../fleet/engine/execution/execution-skips.ts';
 import type { Execution } from '../fleet/engine/execution/execution.ts';
 import { operationsAhead } from '../fleet/engine/execution/run-log.ts';
@@ -59,7 +60,7 @@ export class InlineCall {
     const hasNotBegun = (): boolean => first !== undefined && !this.#execution.started.has(first.at);
     let output: unknown;
     try {
-      output = await this.#execution.inScope(this.#scope, tool);
+      output = await this.#execution.inScope(this.#scope, () => skeinPartRoot(tool));
     } catch (error) {
       if (isNotRun(errorMessage(error), this.#call.name)) return await this.#skip(errorMessage(error));
       if (hasNotBegun() || this.#storedEnding() !== undefined) return await this.#skip();
@@ -90,7 +91,7 @@ export class InlineCall {
   }
 
   #end(name: string, result: () => unknown): Promise<unknown> {
-    return startAnywhere(this.#execution, contextItem(this.#ctx), () => this.#ctx.step(name, result));
+    return startAnywhere(this.#execution, contextItem(this.#ctx), () => this.#ctx.step(name, result, { identify: () => '' }));
   }
 
   #lostResult(): string {

@@ -1,7 +1,7 @@
 /** Runs the code that gives a run its settings and tools. Every replay repeats that code, because it makes clients and functions. */
 import type { StepOptions } from '../fleet/engine/definition/context.ts';
 import { isFinal } from '../fleet/engine/failures.ts';
-import { findRethrown } from '../fleet/engine/execution/caught-failures.ts';
+import { findRethrown } from '../fleet/engine/execution/failed-operations.ts';
 import type { DurableContext } from './durable-calls.ts';
 import { isToolRetryable, STEP_DEFAULTS } from './retries.ts';
 import { contextItem, runServices } from '../fleet/engine/execution/context-services.ts';

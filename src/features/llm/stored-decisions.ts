@@ -6,7 +6,7 @@
  */
 import { sha256Hex } from '../../core/kernel/index.ts';
 import { truncateAfter } from '../../core/kernel/truncate.ts';
-import { currentBranch } from '../fleet/engine/inference.ts';
+import { currentBranch } from '../fleet/engine/execution/call-sites.ts';
 import type { AgentContext } from '../fleet/engine/definition/context.ts';
 import { isNumbered, type LoggedOperation } from '../fleet/engine/core/index.ts';
 import { operationsAhead } from '../fleet/engine/execution/run-log.ts';

@@ -5,7 +5,7 @@
 import { canonicalJson, type Json } from '../../core/kernel/index.ts';
 import type { Execution } from '../fleet/engine/execution/execution.ts';
 import { deriveWorkId } from '../fleet/engine/execution/work-ids.ts';
-import { currentBranch } from '../fleet/engine/inference.ts';
+import { currentBranch } from '../fleet/engine/execution/call-sites.ts';
 import { type MapItem, TOOL_KEYS, type ToolScope } from '../fleet/engine/operations/map-items.ts';
 import { toJson, type ToolCall, toolStepName } from './tool-step.ts';
 import { runServices } from '../fleet/engine/execution/context-services.ts';

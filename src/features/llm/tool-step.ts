@@ -109,7 +109,9 @@ export class ToolSteps {
       this.#attempt(call, step, callerSignal, this.#guard(call, options ?? {}, step, run), show);
     let stored: unknown;
     try {
-      stored = await this.#ctx.step(name, attempt, { ...STEP_DEFAULTS, ...options });
+      // The name of a tool's step has the id of its call.
+      const identity = call.stepName === undefined && { identify: (): string => call.writtenInput ?? '' };
+      stored = await this.#ctx.step(name, attempt, { ...STEP_DEFAULTS, ...options, ...identity });
     } catch (error) {
       const { thrown, changes } = restoreFailure(error, this.#sdk());
       this.#restore(call, changes);

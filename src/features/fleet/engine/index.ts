@@ -130,8 +130,8 @@ export {
   hasMarker,
   operationsAhead,
 } from './execution/run-log.ts';
-export { currentBranch, keepAwaited } from './inference.ts';
-export { findRethrown } from './execution/caught-failures.ts';
+export { currentBranch } from './execution/call-sites.ts';
+export { findRethrown } from './execution/failed-operations.ts';
 export { isNumbered, type LoggedOperation } from './core/index.ts';
 export { type FlowHalt, readFlowHalt } from './inspection/halt-state.ts';
 export { type AddressedContract, aName } from './operations/operations.ts';
@@ -222,7 +222,7 @@ export type {
   MemberOutcome,
   MemberSelector,
 } from './definition/mesh-types.ts';
-export { capturedValues, isInspectorAvailable } from './inference.ts';
+export { inspectFunction, isInspectorAvailable } from './inspector.ts';
 export type { StartedOperation } from './execution/execution-types.ts';
 export { type CheckedRun, type ReplayObserver, type RunObserver, warnOnce } from './execution/replay-check.ts';
 export { type SourceLocation, sourceText, withLocator } from './source-location.ts';

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import type { Debugger, Session } from 'node:inspector';
 import { fileURLToPath } from 'node:url';
 import { runInThisContext } from 'node:vm';
-import { functionPosition, isInspectorAvailable, post } from './inference.ts';
+import { functionPosition, isInspectorAvailable, post } from './inspector.ts';
 
 const FRAMES_MAX = 64;
 const STACK_FRAME = /^ +at (?:.*? \(|async )?(.+):(\d+):\d+\)?$/gm;

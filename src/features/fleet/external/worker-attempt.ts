@@ -11,6 +11,7 @@
  */
 import { describeValue, NonDeterminismError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
+import { runServices } from '../engine/execution/context-services.ts';
 import { NonRetryableError } from '../engine/open.ts';
 import type { AgentContext } from '../engine/index.ts';
 import {
@@ -83,6 +84,8 @@ export class WorkerAttempt {
    */
   async run(data: unknown): Promise<unknown> {
     const { now, state } = this.#ctx;
+    const services = runServices(this.#ctx);
+    if (services !== undefined) services.execution.isRelayed = true;
     const signature = requestSignature(data, this.#ctx, true);
     this.#send('message', {
       protocol: PROTOCOL_VERSION,

@@ -3,7 +3,6 @@
  * request, and waits for its result with another.
  */
 import { describeValue, errorMessage } from '../../../core/kernel/index.ts';
-import { keepAwaited } from '../engine/inference.ts';
 import { NonRetryableError } from '../engine/open.ts';
 import type { AgentContext } from '../engine/index.ts';
 import { type Line, pickFields } from './worker-line.ts';
@@ -22,7 +21,7 @@ export class WorkerCallbacks {
   async create(line: Line): Promise<object> {
     const callback = await this.#ctx.callback(pickFields(line, 'timeoutMs'));
     const { token } = callback;
-    this.#results.set(token, keepAwaited(callback.result));
+    this.#results.set(token, callback.result);
     try {
       return { token, url: callback.url };
     } catch (error) {

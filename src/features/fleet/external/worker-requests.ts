@@ -3,7 +3,6 @@
  * validate the arguments.
  */
 import type { Contract } from '../../../core/protocol/index.ts';
-import { keepAwaited } from '../engine/inference.ts';
 import type { AgentContext } from '../engine/index.ts';
 import { DELIVERY_NAMES } from '../engine/client/send-options.ts';
 import { requireContract } from './answer.ts';
@@ -43,7 +42,7 @@ export function requestTable(
     step: (line) => steps.start(line),
     sleep: ({ ms, until }) => ctx.sleep(typeof until === 'number' ? new Date(until) : (ms as number)),
     time: () => ctx.currentTime(),
-    signal: (line) => keepAwaited(ctx.waitForSignal(line['name'] as string, pickFields(line, 'timeoutMs'))),
+    signal: (line) => ctx.waitForSignal(line['name'] as string, pickFields(line, 'timeoutMs')),
     call: (line) => ctx.call(callee(line), line['data']),
     'call-all': (line) => ctx.callAll(callee(line), line['data'] as unknown[], pickFields(line, 'concurrency')),
     start: (line) => ctx.start(callee(line), line['data'], pickFields(line, ...DELIVERY_NAMES)),

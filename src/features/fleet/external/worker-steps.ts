@@ -4,7 +4,7 @@
  * numbered run.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { describeValue, errorMessage } from '../../../core/kernel/index.ts';
+import { describeValue, errorMessage, TimeoutError } from '../../../core/kernel/index.ts';
 import { NonRetryableError } from '../engine/open.ts';
 import type { AgentContext, Step } from '../engine/index.ts';
 import { traceFor } from './answer.ts';
@@ -50,7 +50,7 @@ export class WorkerSteps {
       line['name'] as string,
       (step) => {
         verdict = undefined;
-        return this.#run(line['request'], step, hasTimeout ? step.signal : null, isJudged ? askVerdict : undefined);
+        return this.#run(line['request'], step, hasTimeout, isJudged ? askVerdict : undefined);
       },
       isJudged ? { ...options, shouldRetry: () => verdict ?? true } : options,
     );
@@ -93,22 +93,22 @@ export class WorkerSteps {
 
   #run(
     request: unknown,
-    { idempotencyKey, attempt }: Step,
-    timeout: AbortSignal | null,
+    { idempotencyKey, attempt, signal }: Step,
+    hasOwnTimeout: boolean,
     onAbort?: (run: number) => void,
   ): Promise<unknown> {
     if (this.#failure !== null) throw this.#failure.error;
     const number = ++this.#count;
     const run: StepRun = { request, outcome: Promise.withResolvers(), within: AsyncLocalStorage.snapshot(), isAborted: false };
     const abort = (): void => {
-      if (this.#failure !== null) return;
+      if (this.#failure !== null || !(hasOwnTimeout || signal.reason instanceof TimeoutError)) return;
       run.isAborted = true;
       onAbort?.(number);
-      this.#send('abort', { request, run: number, reason: errorMessage(timeout!.reason) });
+      this.#send('abort', { request, run: number, reason: errorMessage(signal.reason) });
     };
     this.#runs.set(number, run);
     this.#send('run', { request, run: number, idempotencyKey, attempt, ...traceFor(this.#ctx.message) });
-    timeout?.addEventListener('abort', abort, { once: true });
-    return run.outcome.promise.finally(() => timeout?.removeEventListener('abort', abort));
+    signal.addEventListener('abort', abort, { once: true });
+    return run.outcome.promise.finally(() => signal.removeEventListener('abort', abort));
   }
 }

@@ -12,7 +12,7 @@ import {
   type FlagValue,
   type ReadFlagOptions,
 } from '../engine/definition/flag.ts';
-import type { AgentContext } from '../engine/index.ts';
+import type { AgentContext, StepOptions } from '../engine/index.ts';
 import type { FlagSetting } from '../core/index.ts';
 import type { FlagStore } from './store.ts';
 
@@ -33,18 +33,22 @@ export function flagMethod(
         (await store?.read())?.get(flag.name),
         key === undefined ? defaultRolloutKey(ctx, agent) : JSON.stringify(key),
       );
-    return ctx.step(`flag ${flag.name}`, run, { ledger: true });
+    return ctx.step(`flag ${flag.name}`, run, readOptions(key));
   };
   return { flag: read as AgentContext['flag'] };
 }
 
 /** For a replay without the fleet's list of flags. A read that was recorded returns its recorded value. */
 export function undeclaredFlagMethod(ctx: AgentContext): Pick<AgentContext, 'flag'> {
-  const read = (given: FeatureFlag | string): Promise<FlagValue> => {
+  const read = (given: FeatureFlag | string, options: ReadFlagOptions = {}): Promise<FlagValue> => {
     const run = (): FlagValue => (typeof given === 'string' ? declaredFlag('flag', [], given) : given).default;
-    return ctx.step(`flag ${checkedFlagName('flag', given)}`, run, { ledger: true });
+    return ctx.step(`flag ${checkedFlagName('flag', given)}`, run, readOptions(options.key));
   };
   return { flag: read as AgentContext['flag'] };
+}
+
+function readOptions(key: string | undefined): StepOptions {
+  return { ledger: true, identify: () => key ?? '', isReadOnly: true };
 }
 
 export function checkedFlagName(owner: string, flag: FeatureFlag | string): string {

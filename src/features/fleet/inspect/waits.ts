@@ -135,6 +135,10 @@ class WaitReader {
       const what = name.startsWith(flow.CALLBACK_PREFIX) ? 'a callback' : `the signal "${name}"`;
       return { kind: 'signal', name, until, reason: `Waits for ${what}${until === null ? ', without a deadline' : ''}` };
     });
+    const { overrun } = item.record;
+    if (overrun !== undefined) {
+      causes.push({ kind: 'retry', name: overrun, reason: `Waits for the earlier attempt of the step "${overrun}" to stop` });
+    }
     const callees = this.#history.open.filter(({ record }) => record.caller?.key === item.key);
     for (const [name, behind] of Map.groupBy(callees, ({ record }) => record.caller!.name ?? record.type)) {
       causes.push({

@@ -13,6 +13,7 @@ import { userHash } from '../../../core/protocol/user-key.ts';
 import { agent, NonRetryableError } from '../engine/open.ts';
 import { asStorageFailure } from '../engine/failures.ts';
 import type { Agent, AgentContext } from '../engine/index.ts';
+import { awaitOwnIo } from '../engine/execution/context-services.ts';
 import { noteStepInput } from '../engine/operations/step-runner.ts';
 import { acceptPayload } from '../engine/storage/payloads.ts';
 import type { UserMemory } from '../engine/operations/user-memory.ts';
@@ -139,13 +140,13 @@ async function recall(
       const matches = await search(store, callerFromContext(ctx, address), request).catch(rethrowMarkingStorage);
       return matches.map(({ id, confidence }) => (confidence === undefined ? id : { id, confidence }));
     },
-    { ledger: true },
+    { ledger: true, identify: () => canonicalJson(request), isReadOnly: true },
   );
   const matches = stored.map((match): Match => (typeof match === 'string' ? { id: match } : match));
 
   // The step may have run on another node, so this replica may not have the memories yet.
   if (store.catchUp !== undefined && matches.some(({ id }) => store.read(id) === null)) {
-    await ctx.busy(store.catchUp(ctx.signal));
+    await awaitOwnIo(ctx, store.catchUp(ctx.signal));
   }
   const found = matches.flatMap(({ id, confidence }) => {
     const record = store.read(id);

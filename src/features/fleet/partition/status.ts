@@ -32,8 +32,9 @@ function mergeAgent(parts: readonly AgentStatus[]): AgentStatus {
   const counts = ['waiting', 'running', 'suspended', 'awaitingApproval', 'done', 'failed', 'given_up'] as const;
   const sums = Object.fromEntries(counts.map((name) => [name, sum(parts, (part) => part[name])]));
   const awaitingBudget = sum(parts, (part) => part.awaitingBudget ?? 0);
+  const overrun = sum(parts, (part) => part.overrun ?? 0);
   const [breaker] = parts.flatMap((part) => part.breaker ?? []).toSorted((a, b) => a.since - b.since);
-  const stalls = { ...(awaitingBudget === 0 ? {} : { awaitingBudget }), ...(breaker === undefined ? {} : { breaker }) };
+  const stalls = { ...(awaitingBudget === 0 ? {} : { awaitingBudget }), ...(overrun === 0 ? {} : { overrun }), ...(breaker === undefined ? {} : { breaker }) };
   return { ...parts[0]!, ...sums, ...stalls, ...latencies(parts), release: mergeRelease(parts), budget: mergeBudget(parts) };
 }
 

@@ -8,7 +8,7 @@ export type EntitySchema = TSchema | StandardSchema;
 export type EntityData<S> = S extends StandardSchema<unknown, infer O> ? O : S extends TSchema ? Static<S> : unknown;
 
 /** The context of any handler. */
-export type EntityContext = Pick<AgentContext, 'busy' | 'call' | 'idempotencyKey' | 'runtime' | 'signal' | 'step'>;
+export type EntityContext = Pick<AgentContext, 'busy' | 'call' | 'idempotencyKey' | 'message' | 'runtime' | 'signal' | 'step'>;
 
 /** One entity at one time. */
 export interface EntitySnapshot<T = unknown> {

@@ -2,6 +2,7 @@
  * Implements `entity()`: state that a fleet's agents share, such as the health of each service. Every entity of a kind is an
  * ordering key of one agent, whose state has its fields and its lease. So deltas and leases apply in one order, also in a cluster.
  */
+import { awaitOwnIo } from '../engine/execution/context-services.ts';
 import { checkArgument, checkOptions, equalJson, is, type Json, parseDuration } from '../../../core/kernel/index.ts';
 import { type Contract, defineContract, type StandardSchema, Type } from '../../../core/protocol/index.ts';
 import { FLOW_ACTOR } from '../engine/core/index.ts';
@@ -166,7 +167,7 @@ export function entity(name: string, schema: EntitySchema): Entity {
       const { replaced, ...acquired } = grant;
       if (replaced !== undefined && (await isStillOpen(ctx, replaced))) return send('release').then(() => null);
       // This is no step, because a retry has to read it again.
-      const { evicted } = await ctx.busy(readState(fleetServices(ctx)?.shards, id));
+      const { evicted } = await awaitOwnIo(ctx, readState(fleetServices(ctx)?.shards, id));
       if (evicted.includes(terms.holder) && !ctx.signal.aborted) throw leaseLost(id);
 
       // After a failure the lease stays, because the handler's retry continues under it.

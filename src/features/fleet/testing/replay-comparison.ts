@@ -7,7 +7,8 @@
  * because their tests may count the runs.
  */
 import { types } from 'node:util';
-import { capturedValues, isInspectorAvailable } from '../engine/inference.ts';
+import { isInspectorAvailable } from '../engine/inspector.ts';
+import { capturedValues } from './captured-values.ts';
 import type { AgentContext } from '../engine/definition/context.ts';
 import { isSystemAgent } from '../engine/core/index.ts';
 import type { StartedOperation } from '../engine/execution/execution-types.ts';
@@ -135,11 +136,8 @@ function findChanged(before: ReadonlyMap<string, string>, after: ReadonlyMap<str
   return [...before].flatMap(([name, text]) => (after.has(name) && after.get(name) !== text ? [name] : []));
 }
 
-/** The variables that a function has captured. Their fields, which `capturedValues` lists too, are left to `describeData`. */
 function readVariables(fn: Function): Map<string, string> {
-  const { values } = capturedValues(fn);
-  const variables = [...values].filter(([path]) => !values.has(/^(.*)[.[]/.exec(path)?.[1] ?? ''));
-  return new Map(variables.map(([path, value]) => [path, describeData(value, new Set())]));
+  return new Map([...capturedValues(fn)].map(([path, value]) => [path, describeData(value, new Set())]));
 }
 
 /**

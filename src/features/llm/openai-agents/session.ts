@@ -3,6 +3,7 @@
  * twice. A session is identified by its id, and never by its contents. Only a new object with another id, which is what a handler
  * creates in each replay, gets the stored writes again.
  */
+import { awaitOwnIo } from '../../fleet/engine/execution/context-services.ts';
 import { isDeepStrictEqual } from 'node:util';
 import type { AgentInputItem, OpenAIResponsesCompactionOwnershipAwareSession, RunContext, Session } from '@openai/agents';
 import { isShared } from '../context-changes.ts';
@@ -54,7 +55,7 @@ export function durableSession({ ctx, calls }: RunScope, session: Session, runCo
     };
     // An object that was in use before is never new, although `clearSession` may have changed its id.
     if (hasRun) firstUse.isNew ??= false;
-    else if (firstUse.run.deref() === ctx.message && !isShared(session)) await ctx.busy(catchUp());
+    else if (firstUse.run.deref() === ctx.message && !isShared(session)) await awaitOwnIo(ctx, catchUp());
     return result;
   };
 

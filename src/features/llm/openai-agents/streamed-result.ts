@@ -1,5 +1,6 @@
 /** Collects the events of a streamed run across its interruptions, and passes them to the application. */
 import { setImmediate } from 'node:timers/promises';
+import { awaitOwnIo } from '../../fleet/engine/execution/context-services.ts';
 import type { RunStreamEvent, StreamedRunResult } from '@openai/agents';
 import { unwrapFields } from './agents.ts';
 import type { OnEvent } from './nested-runs.ts';
@@ -41,7 +42,7 @@ export class RunEvents {
     result._revealFinalOutput();
     result._done();
     // A pipe must get the text before `completed` resolves, or what the handler prints next comes first.
-    const completed = (): Promise<void> => this.#scope.ctx.busy(setImmediate());
+    const completed = (): Promise<void> => awaitOwnIo(this.#scope.ctx, setImmediate());
     return Object.defineProperty(result, 'completed', { get: completed });
   }
 }

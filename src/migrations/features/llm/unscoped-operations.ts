@@ -5,7 +5,7 @@
 import type { AgentContext } from '../../../features/fleet/engine/definition/context.ts';
 import { isNumbered, type LoggedOperation } from '../../../features/fleet/engine/core/index.ts';
 import { operationsAhead } from '../../../features/fleet/engine/execution/run-log.ts';
-import { currentBranch } from '../../../features/fleet/engine/inference.ts';
+import { currentBranch } from '../../../features/fleet/engine/execution/call-sites.ts';
 import { isDecision } from '../../../features/llm/stored-decisions.ts';
 
 /** The stored operations of the tool call in the caller's branch. `endings` has the names of the steps that would end that call. */

@@ -139,7 +139,7 @@ function formatEvent(event: Parameters<EventLog>[0]): Line | null {
       const level =
         kind === 'dead-letter'
           ? 'error'
-          : ['failed', 'paused', 'signal-discarded', 'unawaited', 'duplicate'].includes(kind)
+          : ['failed', 'paused', 'signal-discarded', 'duplicate'].includes(kind)
             ? 'warn'
             : 'info';
       if (level === 'info' && agent.startsWith('skein-')) return null;

@@ -1,4 +1,4 @@
-/** `ctx.map` and `ctx.race` under random faults, and without the V8 features on which the inference rests. */
+/** `ctx.map` and `ctx.race` under random faults, and without asynchronous stack traces. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
@@ -94,16 +94,15 @@ it("the test's checker detects a ctx.map that identifies its items by position i
 });
 
 it.for([[[]], [['--no-async-stack-traces']]])(
-  'a handler with ctx.map needs no promise hooks, stack traces or inspector: node %j',
+  'a handler with ctx.map needs no promise hooks, asynchronous stack traces or inspector: node %j',
   async ([flags], { annotate }) => {
     await annotate('it starts a process');
-    const program = `${import.meta.dirname}/without-inference.ts`;
+    const program = `${import.meta.dirname}/without-stack-traces.ts`;
     const { stdout } = await promisify(execFile)(process.execPath, [...flags, program, flowHome().home]);
     expect(JSON.parse(stdout)).toEqual({
       result: ['late', ['jpy: jpy, paid', 'eur: eur, paid'], 'yes'],
       ran: ['eur', 'jpy'],
-      hooksWhileAwaiting: 0,
-      stacksInMap: 0,
+      hooks: 0,
       inspectorSessions: 0,
     });
   },

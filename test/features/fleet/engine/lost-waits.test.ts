@@ -1,8 +1,8 @@
 /** Waits for a signal that have lost a race, however they entered it. */
-import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { Scheduler } from '../../../../src/features/fleet/testing/scheduler.ts';
 import { agent, defineContract, fleet, simulateFleet, Type } from '../../../../src/entry/index.ts';
-import { flowHome, suspended } from './fixture.ts';
+import { flowHome } from './fixture.ts';
 
 const DAY = 86_400_000;
 const Job = defineContract('job', Type.Object({}));
@@ -126,7 +126,7 @@ const timeouts = {
 
 /** Each runs a handler and sends it signals, each after a number of days. */
 async function play(handler, signals, { options = {}, isCrashing = false, before = null } = {}) {
-  const definition = fleet({ name: 'test', agents: [agent('work', { offers: [Job], ...options }, handler)] });
+  const definition = fleet({ name: 'test', agents: [agent('work', { offers: [Job], ...options }, handler)], keepResultsMs: Infinity });
   const [{ value }] = await simulateFleet(definition, { faults: false }, async (app) => {
     await before?.(app);
     const { id } = await app.send(Job, {});
@@ -165,12 +165,12 @@ const rounds = (wrap, timeout, isKept) => async (_, ctx) => {
   }
   return got.join('');
 };
-const warnings = () => {
-  const spy = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  onTestFinished(() => spy.mockRestore());
-  return spy.mock.calls;
-};
+const REFUSED = 'may have lost a race inside an async function or a callback';
+const orRefusal = (result) => result.catch(({ message }) => (message.includes(REFUSED) ? REFUSED : message));
 
+const VISIBLE_WRAPPINGS = ['a wait', 'then, catch and finally', 'a wait with clean-up beside it'];
+const VISIBLE_TIMEOUTS = ['Promise.race', 'Promise.any', 'new Promise', 'Promise.withResolvers'];
+const isVisible = ([wrap, timeout]) => VISIBLE_WRAPPINGS.includes(wrap) && VISIBLE_TIMEOUTS.includes(timeout);
 const shapes = [
   ...Object.keys(wrappings).map((name) => [name, 'Promise.race']),
   ...Object.keys(timeouts)
@@ -178,13 +178,67 @@ const shapes = [
     .flatMap((name) => ['a wait', 'an async function around one that begins with a step'].map((wrap) => [wrap, name])),
 ];
 
+it.each(shapes.filter((shape) => !isVisible(shape)))('fails rather than lose a signal to %s in %s', async (wrap, timeout) => {
+  for (const isKept of [false, true]) {
+    const result = await orRefusal(play(rounds(wrappings[wrap], timeouts[timeout], isKept), SIGNALS));
+    expect(['abcd', REFUSED], `kept: ${isKept}`).toContain(result);
+  }
+});
+
+it.each(shapes)('gives each signal to %s in %s, if it arrives during a race', async (wrap, timeout) => {
+  const signals = [
+    [2.5, 'a'],
+    [1.5, 'b'],
+  ];
+  // A function that is in several races, and responds with a step, looks like one that has lost.
+  for (const isKept of wrap.includes('goes on with a step') ? [false] : [false, true]) {
+    expect(await play(rounds(wrappings[wrap], timeouts[timeout], isKept), signals), `kept: ${isKept}`).toBe('ab');
+  }
+});
+
+it('keeps a signal from a wait that an async function has beaten', async () => {
+  const race = (ctx, promise) => Promise.race([promise, (async () => void (await ctx.sleep(DAY)))()]);
+  expect([...(await play(rounds(wait, race, false), SIGNALS))].toSorted()).toEqual([...'abcd']);
+});
+
+it('keeps a signal from a lost wait inside an item of ctx.map', async () => {
+  const collect = rounds(wait, timeouts['Promise.race'], false);
+  expect(await play((_, ctx) => ctx.map([1], { key: String }, collect), SIGNALS)).toEqual(['abcd']);
+});
+
+it('waits again for a signal that an async function has received beside other work', async () => {
+  const handler = async (_, ctx) => {
+    const work = async () => [await ctx.sleep(DAY), await ctx.sleep(DAY)];
+    const round = async () => (await Promise.all([awaited(ctx), work()]))[0];
+    return [await round(), await round()];
+  };
+  const signals = [
+    [1.5, 'a'],
+    [2, 'b'],
+  ];
+  expect(await play(handler, signals)).toEqual(['a', 'b']);
+});
+
+it('lets a listener in the background wait again after each signal', async () => {
+  const handler = async (_, ctx) => {
+    const heard = [];
+    void (async () => {
+      for (;;) {
+        const value = await wait(ctx);
+        heard.push(await ctx.step('note', () => value));
+      }
+    })();
+    for (let day = 0; day < 12; day++) await ctx.sleep(DAY);
+    return heard.join('');
+  };
+  expect(await play(handler, SIGNALS)).toBe('abcd');
+});
+
 describe.each(Object.entries(modes))('%s', (_, run) => {
-  it.each(shapes)('each signal is received once and in order by %s in %s', async (wrap, timeout) => {
-    const warned = warnings();
+  it.each(shapes.filter(isVisible))('each signal is received once and in order by %s in %s', async (wrap, timeout) => {
     for (const isKept of [false, true]) {
       expect(await run(rounds(wrappings[wrap], timeouts[timeout], isKept), SIGNALS), `kept: ${isKept}`).toBe('abcd');
     }
-    expect(warned).toEqual([]);
   });
 
   it.each(
@@ -219,7 +273,7 @@ describe.each(Object.entries(modes))('%s', (_, run) => {
   });
 });
 
-it.each(shapes)('gives a signal to %s that is awaited again after it lost in %s', async (wrap, timeout) => {
+it.each(shapes.filter(isVisible))('gives a signal to %s that is awaited again after it lost in %s', async (wrap, timeout) => {
   const handler = async (_, ctx) => {
     const late = wrappings[wrap](ctx);
     await timeouts[timeout](ctx, late);
@@ -229,7 +283,7 @@ it.each(shapes)('gives a signal to %s that is awaited again after it lost in %s'
   expect(await play(handler, [[2, 'a']])).toEqual(['a', null]);
 });
 
-describe.each(Object.keys(timeouts))('a signal wait that lost a race in %s', (name) => {
+describe.each(VISIBLE_TIMEOUTS)('a signal wait that lost a race in %s', (name) => {
   const handler = async (_, ctx) => {
     const late = wait(ctx);
     await timeouts[name](ctx, late);
@@ -257,49 +311,28 @@ describe.each(Object.keys(timeouts))('a signal wait that lost a race in %s', (na
 
   it('leaves the signal to the next wait of an at-most-once handler', async () => {
     const options = { atMostOnce: true, timeoutMs: Infinity };
-    expect(await play(rounds(returned, timeouts[name], false), SIGNALS, { options })).toBe('abcd');
-  });
-
-  it('leaves an early signal to the next wait, even after many runs without a wait', async () => {
-    let waits = false;
-    const rare = async (_, ctx) => {
-      if (!waits) return void (await Promise.all(Array.from({ length: 3000 }, async () => {})));
-      const late = async () => (await ctx.step('ask', () => {}), await ctx.step('ask', () => {}), await wait(ctx));
-      await timeouts[name]({ sleep: () => ctx.step('quick', () => {}) }, (async () => await late())());
-      await ctx.waitForSignal('go');
-      for (let i = 0; i < 4; i++) await ctx.step('work', () => {});
-      return ctx.waitForSignal('paid', { timeoutMs: DAY });
-    };
-    const before = async (app) => void (await app.call(Job, {}), (waits = true));
-    const early = [
-      [0, 'a'],
-      [0, null, 'go'],
-    ];
-    expect(await play(rare, early, { before })).toBe('a');
+    expect(await play(rounds(wait, timeouts[name], false), SIGNALS, { options })).toBe('abcd');
   });
 });
 
-it('fails an at-most-once handler rather than give one signal to two waits', async () => {
+it('fails rather than let an async function that has lost a race take the signal of an older wait', async () => {
   const handler = async (_, ctx) => {
-    const late = wait(ctx);
-    await timeouts['Promise.withResolvers'](ctx, late);
-    await ctx.sleep(2 * DAY);
-    return [await wait(ctx), await late];
+    const first = wait(ctx).then((value) => value);
+    await ctx.sleep(1);
+    await Promise.race([awaited(ctx), ctx.sleep(DAY)]);
+    return first;
   };
-  const options = { atMostOnce: true, timeoutMs: Infinity };
-  await expect(play(handler, [[2, 'a']], { options })).rejects.toThrow('its signal has gone to a later wait');
+  expect(await orRefusal(play(handler, [[2, 'a']]))).toBe(REFUSED);
 });
 
-it('warns once if a signal is consumed by a then() callback that the handler may have stopped waiting for', async () => {
-  const warned = warnings();
+it('fails if a signal is consumed by a callback that the handler has stopped waiting for', async () => {
   const polled = async (ctx, promise) => {
     let value;
     void promise.then((data) => (value = data));
     await ctx.sleep(DAY);
     return value;
   };
-  expect(await play(rounds(wait, polled, false), SIGNALS)).toBe('a');
-  expect(warned).toEqual([[expect.stringContaining('the signal "paid" went to a callback'), 'SkeinWarning']]);
+  expect(await orRefusal(play(rounds(wait, polled, false), SIGNALS))).toBe(REFUSED);
 });
 
 it('a timer can win a Promise.race against a function that has already received its signal, which stays consumed', async () => {
@@ -323,21 +356,33 @@ it('parallel signal waits get their signals in order after an earlier wait has l
   expect(await play(handler, signals)).toEqual(['a', 'b']);
 });
 
-it.each(['a helper like p-timeout', 'a deferred'])('detects a race in %s that begins after I/O, on a real host', async (name) => {
-  const worker = agent('work', { offers: [Job] }, async (_, ctx) => {
-    const slow = async () => (await ctx.busy(new Promise((resolve) => void setImmediate(resolve))), await afterStep(ctx));
-    const promise = (async () => await slow())();
-    await timeouts[name]({ sleep: () => ctx.waitForSignal('late') }, promise);
-    await ctx.waitForSignal('go');
-    return wait(ctx);
+describe('a handler that awaits I/O outside steps', () => {
+  const io = () => new Promise((resolve) => void setTimeout(resolve, 30));
+  const callOnHost = async (handler) => {
+    let runs = 0;
+    const worker = agent('work', { offers: [Job] }, (_, ctx) => ((runs += 1), handler(ctx)));
+    const app = await flowHome().open({ agents: [worker] });
+    return { result: await app.call(Job, {}), runs };
+  };
+
+  it('is not suspended for a wait that has lost a race', async () => {
+    const handler = async (ctx) => {
+      await Promise.race([wait(ctx).then(String), ctx.step('quick', () => {}).then(() => 'quick')]);
+      await io();
+      return ctx.step('cancel', () => 'cancelled');
+    };
+    expect(await callOnHost(handler)).toEqual({ result: 'cancelled', runs: 1 });
   });
-  const { open } = flowHome();
-  const first = await open({ agents: [worker] });
-  const { id } = await first.send(Job, {});
-  for (const signal of ['late', 'paid']) await suspended(first).then(() => first.signal(id, signal, signal));
-  await suspended(first);
-  await first.close();
-  const second = await open({ agents: [worker] });
-  await second.signal(id, 'go');
-  expect(await second.result(id)).toBe('paid');
+
+  it.each([
+    ['starts a step', (ctx) => ctx.step('cancel', () => 'cancelled')],
+    ['returns', () => 'cancelled'],
+  ])('is woken if it %s after it was suspended', async (_, end) => {
+    const handler = async (ctx) => {
+      await Promise.race([awaited(ctx), ctx.step('quick', () => {})]);
+      await io();
+      return end(ctx);
+    };
+    expect(await callOnHost(handler)).toEqual({ result: 'cancelled', runs: 2 });
+  });
 });

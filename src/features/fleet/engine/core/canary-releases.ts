@@ -86,7 +86,7 @@ export class CanaryReleases {
     const canary = this.#canaries.get(agent);
     if (canary === undefined || returned !== undefined) return;
     const before = canary.release;
-    const decided = canary.recordAttempt(edition, { isFirst: item.failures === 0, isLast, ms }, now);
+    const decided = canary.recordAttempt(edition, { isFirst: item.record.tries.length === 0, isLast, ms }, now);
     if (canary.release !== before) out.put(RELEASE_TABLE, agent, canary.release);
     if (decided !== null) this.#recordDecision(agent, decided, now, out);
   }

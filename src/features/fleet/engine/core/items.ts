@@ -186,6 +186,12 @@ export class ItemRecord {
   declare hasClaimedKey?: true | undefined;
   /** Set when a step's next attempt is due, so that the next run counts against the rate limits. */
   declare isRetryDue?: true | undefined;
+  /** How many of its listed failures are those of steps, which were retried without the handler. */
+  declare stepFailures?: number | undefined;
+  /** Set if its handler has gone on after it was suspended, until the next run starts. */
+  declare isWoken?: true | undefined;
+  /** The step whose next attempt waits for an earlier one that has not stopped. */
+  declare overrun?: string | undefined;
   /** Its attempts since the last successful operation that failed because a service was down, and the time of the first. */
   declare outage?: { readonly since: Millis; readonly failures: number } | undefined;
   /** For a callee that must run on the same nodes as another agent: the name of that agent. */
@@ -215,6 +221,8 @@ export class Item {
   declare reserved?: Map<number, Amount> | undefined;
   /** Whether a model call inside one of its running steps waits for a budget. */
   declare hasWaitingCall?: boolean;
+  /** Whether a step without retry options has failed in its current run. */
+  declare hasFailedStep?: boolean;
 
   constructor(id: Id, record: ItemRecord, key = `${record.agent}/${id}`) {
     this.key = key;
@@ -222,8 +230,9 @@ export class Item {
     this.record = record;
   }
 
+  /** The failed attempts of its handler. */
   get failures(): number {
-    return this.record.tries.length + (this.record.unlisted ?? 0);
+    return this.record.tries.length + (this.record.unlisted ?? 0) - (this.record.stepFailures ?? 0);
   }
 
   /** The failed attempts that count against its agent's `maxAttempts`. */

@@ -72,6 +72,8 @@ export interface FlowAgent {
   /** The capacity of its queue. */
   readonly waitingMax: number;
   readonly timeoutMs: number;
+  /** Set if it has no `timeoutMs`. That limit then does not run during a step, which has a default limit of its own. */
+  readonly hasDefaultTimeout?: true;
   readonly retry: RetryPolicy;
   /** Set if it has no retry option. */
   readonly hasDefaultRetry?: true;

@@ -107,12 +107,12 @@ export interface AgentOptions<I extends Contracts, M, O extends Contracts = Cont
   readonly waitingMax?: number;
   /**
    * How long the handler may run without finishing an operation such as a step or a call, in milliseconds, or `Infinity`. Time
-   * spent in durable waits, such as `ctx.sleep`, does not count. Default: 30,000.
+   * spent in durable waits, such as `ctx.sleep`, does not count. Default: 30,000, which do not run during a step either.
    */
   readonly timeoutMs?: number;
   /**
-   * A message becomes a dead letter after this many failed attempts without progress. The count restarts whenever the handler
-   * finishes a step or another operation. May be `Infinity`. Default: 5.
+   * How many times each step is tried, and how many times the handler may fail without finishing an operation. May be `Infinity`.
+   * Default: 5, and an outage is retried for five minutes.
    */
   readonly maxAttempts?: number;
   /** The pauses between attempts. An error's `retry-after` is added. Default: random, up to 100 ms at first and 10 s at most. */
@@ -396,6 +396,7 @@ function buildAgentPlan(name: string, inputs: Contracts, options: AnyOptions, is
     concurrency: options.concurrency ?? (isAsync ? ASYNC_CONCURRENCY : SYNC_CONCURRENCY),
     waitingMax: Math.min(waitingMax, Number.MAX_SAFE_INTEGER),
     timeoutMs: timeLimit(timeoutMs),
+    ...(options.timeoutMs === undefined && { hasDefaultTimeout: true }),
     retry: retryPolicy(RETRY, options.maxAttempts, options.backoff),
     ...((options.maxAttempts ?? options.backoff) === undefined && { hasDefaultRetry: true }),
     ...(breaker === undefined ? {} : { breaker: breaker && (acceptPayload(breaker, 'the breaker') as BreakerOptions) }),

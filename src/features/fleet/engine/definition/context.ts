@@ -27,7 +27,7 @@ export interface Step {
    * attempt that was interrupted keeps its number, and the retry of a dead letter starts at 1 again.
    */
   readonly attempt: number;
-  /** Aborted like the handler's signal, at the step's timeout, and if the handler returns while the step is running. */
+  /** Aborted like the handler's signal, at the step's timeout, and if the step has lost a race. */
   readonly signal: AbortSignal;
 }
 
@@ -46,27 +46,37 @@ export interface SpendReport extends Spend {
 /** The options of `step`. */
 export interface StepOptions {
   /**
+   * Tells the step from others of its name, such as by an order's id. Its stored result and its idempotency key then belong to this
+   * key. Parallel steps need one if they follow I/O outside a step. Default: none.
+   */
+  readonly key?: string | number;
+  /**
    * How many times to try the function before the step throws. May be `Infinity`. If the handler does not catch that error, the
-   * message becomes a dead letter.
-   *
-   * If only `backoff` is given, the default is the agent's `maxAttempts`. With neither option, the step has no attempts of its
-   * own, and is retried by running its handler again.
+   * message becomes a dead letter. Default: that of the agent.
    */
   readonly maxAttempts?: number;
   /** The durable pauses between the step's attempts. An error's `retry-after` is added. Default: that of the agent. */
   readonly backoff?: Backoff;
   /**
-   * Decides whether an error is retried, by the step or by its handler. It receives what the function threw, or the
-   * `TimeoutError`. If it returns false, the error counts as a `NonRetryableError`. Default: every other error is retried.
+   * Decides whether an error is retried. It receives what the function threw, or the `TimeoutError`. If it returns false, the
+   * error counts as a `NonRetryableError`. Default: if neither the step nor its agent has a retry option, an HTTP status from 400
+   * to 499 is final, except 408, 409, 425 and 429. Every other error is retried.
    */
   readonly shouldRetry?: (error: unknown) => boolean | PromiseLike<boolean>;
-  /** The time limit of one attempt, in milliseconds, which then fails with a `TimeoutError`. It may exceed the agent's. Default: none. */
+  /**
+   * The time limit of one attempt, in milliseconds, which then fails with a `TimeoutError`. It may exceed the agent's. Default:
+   * 600,000, unless the agent has a `timeoutMs`.
+   */
   readonly timeoutMs?: number;
   /**
    * The most that the step is expected to spend. The step starts only when its budgets cover that and all other reservations. If
    * it is interrupted before it reports a cost, it is charged this amount.
    */
   readonly reserve?: Spend;
+  /** @internal Returns a text that covers all that the step does. It replaces `key`, but changes no idempotency key. */
+  readonly identify?: () => string;
+  /** @internal With `identify`: the step has no effect, so adding it needs no patch. */
+  readonly isReadOnly?: boolean;
   /** @internal Set for a step that is one model call. */
   readonly estimate?: () => CallEstimate;
   /** @internal With `estimate`: the step fails instead of waiting for an exhausted budget. */

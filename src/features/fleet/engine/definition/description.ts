@@ -35,12 +35,13 @@ import { type FlowPort, readAll } from '../port.ts';
 import type { ReplayObserver } from '../execution/replay-check.ts';
 import { lintHandlers } from '../testing/replay-lint.ts';
 import type { FlowServices } from '../execution/run-services.ts';
+import type { RunningSteps } from '../operations/running-steps.ts';
 import { joinSlices } from '../storage/thread-queries.ts';
 import type { HandlerServices } from '../execution/context-services.ts';
 
 const WARNINGS_REMEMBERED = 1_000;
 
-const REPORTS_DROP: ReadonlySet<FlowEvent['kind']> = new Set(['unawaited', 'signal-discarded', 'duplicate']);
+const REPORTS_DROP: ReadonlySet<FlowEvent['kind']> = new Set(['signal-discarded', 'duplicate']);
 
 const IN_FLIGHT_MAX = 4_096; // running handlers per host, for all agents together
 const OUTPUT_CONCURRENCY = 8;
@@ -81,6 +82,8 @@ export interface FlowInternals {
    * time.
    */
   readonly isolate?: (<T>(run: () => Promise<T>) => Promise<T>) | undefined;
+  /** In a cluster: the steps that run on this node. */
+  readonly runningSteps?: RunningSteps | undefined;
 }
 
 export interface FlowDescription {
@@ -171,6 +174,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
           readErasures: async () => (await readAll(port, USER_TABLE, ERASURE_PREFIX)).map(({ key }) => parseErasureKey(key)),
         },
         isolate: options.isolate,
+        runningSteps: options.runningSteps,
         isHeld: options.isHeld,
       });
 

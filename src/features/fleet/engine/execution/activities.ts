@@ -36,6 +36,7 @@ import {
   TOOL_TYPE,
 } from '../core/index.ts';
 import { findAmbiguity, isSystemAgent, offerersByType } from '../core/plan.ts';
+import { RunningSteps } from '../operations/running-steps.ts';
 import type { StepLink } from './execution-types.ts';
 import { type FlowPort, readAll } from '../port.ts';
 import { Closers } from './closers.ts';
@@ -80,6 +81,8 @@ interface Hooks extends Pick<FlowServices, 'holds' | 'findRecipient' | 'readThre
   /** The budget of the whole flow. */
   readonly budget: Budget | undefined;
   readonly blobsFor: UserBlobs['storeFor'];
+  /** In a cluster: those of the whole node, because it may open a partition again while a step still runs. */
+  readonly runningSteps?: RunningSteps | undefined;
   readonly confirmReservation?: ((agent: FlowAgent, ceiling?: Spend) => Promise<boolean>) | undefined;
   /** In a cluster: whether this node still holds the partition's lease. */
   readonly isHeld?: (() => boolean) | undefined;
@@ -149,7 +152,9 @@ export class FlowActivities {
       [...plan.inputs, ...plan.outputs].some((one) => (one.encrypted?.length ?? 0) > 0),
     );
 
+    const { runningSteps = new RunningSteps() } = hooks;
     const services = (plan: FlowAgent): SharedServices => ({
+      runningSteps,
       now: () => port.now(),
       after: (ms, callback) => port.after(ms, callback),
       onStorageFailure: (error) => port.onStorageFailure?.(error),

@@ -1,170 +1,150 @@
 /**
- * Protects the parallel branches that Skein infers (those outside `ctx.map`) from taking each other's results and idempotency keys.
- * I/O outside steps can make them start their operations in another order than in an earlier run. The guard then delays results and
- * new operations until the branches can be told apart, and fails the run if they cannot.
+ * Keeps parallel branches outside `ctx.map` from taking each other's results and idempotency keys. Results reach a handler in a
+ * fixed order, so only I/O outside steps can make its branches start their operations in another order than before. An operation
+ * that follows such I/O is refused, before its effect, unless something else identifies it:
  *
- * `OperationOrder` marks an operation `isAfterIo` if it follows such I/O, `isUncertain` if only its name identifies it, and
- * `isUnsteady` if its branch may be working on other values than before. `BranchInputs` compares those values with stored hashes.
+ * - The handler awaits it and nothing beside it.
+ * - It is in a branch of `Promise.all`, and no other branch has started a step of its name after I/O. The branch alone is not
+ * enough, because a worker of a pool may take another item in each run.
+ * - It has a *tag*: the hash of a step's option `key`, or of what an adapter knows about it.
  */
-import { NonDeterminismError } from '../../../../core/kernel/index.ts';
-import { BranchInputs, type Swap } from '../inference.ts';
-import {
-  COMPENSATIONS,
-  type EndedEntry,
-  isNumbered,
-  ITEMS,
-  type LoggedOperation,
-  namesakeKey,
-  type StepLog,
-} from '../core/index.ts';
-import type { ExecutionOptions, RunEnd, StartedOperation } from './execution-types.ts';
-import { asFinal } from '../failures.ts';
-import { HOLD_BACK_MS, type HoldBackTimers } from './hold-back.ts';
-import { isUnordered, type PlacedOperation } from './operation-order.ts';
+import { NonDeterminismError, sha256Hex } from '../../../../core/kernel/index.ts';
+import { isNumbered, type LoggedOperation, namesakeKey, type Operation } from '../core/index.ts';
+import { callerLocation } from '../source-location.ts';
+import { isSequential } from './call-sites.ts';
+import type { ExecutionOptions, OperationIdentity, StartedOperation } from './execution-types.ts';
+import type { Execution } from './execution.ts';
 import { describeOperation, hasEffect } from './started-operation.ts';
 
-interface GuardedRun {
-  readonly log: StepLog;
-  readonly isOver: boolean;
-  begin(started: StartedOperation): void;
-  hold<T>(promise: Promise<T>): Promise<T>;
+/** Where an operation comes from: code whose order is fixed, a branch of `Promise.all` after I/O, or unknown code after I/O. */
+export interface Origin {
+  readonly is: 'ordered' | 'branch' | 'unknown';
+  readonly tag?: string | undefined;
+  /** Set if the tag is derived from all that the operation does, so that operations with the same tag are interchangeable. */
+  readonly isDerived?: true;
 }
 
+const ORDERED: Origin = { is: 'ordered' };
+const warnedHandlers = new WeakSet<object>();
+
 export class BranchGuard {
-  readonly #run: GuardedRun;
+  /** Set once the handler has used `ctx.busy`, and so knows that it does I/O outside steps. */
+  isIoDeclared = false;
+  readonly #execution: Execution;
   readonly #options: ExecutionOptions;
-  readonly #timers: HoldBackTimers;
-  readonly #stop: (end: RunEnd) => void;
-  /** Detects swapped parallel branches. Created only for a handler with parallel I/O outside steps. */
-  #inputs: BranchInputs | undefined;
-  /** New steps and calls whose start is delayed until the stored operations have been checked for swapped inputs. */
-  readonly #heldBack: StartedOperation[] = [];
-  /** The open operations that have no `Promise.all` branch label, so that only their name identifies them. */
-  readonly #unlabelled = new Set<StartedOperation>();
+  /** The last turn after I/O that is known to continue sequential code. */
+  #sequentialTurn = -1;
+  /** The branches that have done I/O since their last step or call. */
+  #branchesAfterIo: Set<string> | undefined;
+  /** By `namesakeKey`: the branches that have started such a step after I/O, and the last turn in which one did. */
+  #claims: Map<string, { readonly branches: Set<string>; turn: number }> | undefined;
 
-  constructor(run: GuardedRun, options: ExecutionOptions, timers: HoldBackTimers, stop: (end: RunEnd) => void) {
-    this.#run = run;
+  constructor(execution: Execution, options: ExecutionOptions) {
+    this.#execution = execution;
     this.#options = options;
-    this.#timers = timers;
-    this.#stop = stop;
   }
 
-  get hasDelayed(): boolean {
-    return this.#heldBack.length > 0;
+  /** Call from code that detaches its operations from the caller's stack, while that stack is still there. */
+  noteCaller(): void {
+    const { order } = this.#execution;
+    if (order.followsIo && isSequential()) this.#sequentialTurn = order.enterTurn();
   }
 
-  /** Call before the handler runs, if the log has hashes of inputs. */
-  compareInputs(): BranchInputs {
-    return (this.#inputs ??= new BranchInputs(this.#run.log, this.#options.idempotencyKey));
-  }
+  /** Call when the handler starts an operation, before it is placed. `branch` is its label from `currentBranch`. */
+  findOrigin(operation: Pick<Operation, 'kind' | 'name'>, branch: string | null, identity: OperationIdentity = {}): Origin {
+    const { order, scope } = this.#execution;
+    const followsIo = order.followsIo && order.enterTurn() !== this.#sequentialTurn;
+    let is: Origin['is'] = 'ordered';
 
-  /** Checks an operation that the handler has started. Returns false if the run has failed. */
-  accepts(started: StartedOperation, placed: PlacedOperation, logged: LoggedOperation | undefined, subject: unknown): boolean {
-    if (!this.#isDistinct(started, placed.isAfterIo)) return false;
-    if (logged?.inputs === undefined && (placed.isUnsteady !== true || subject === undefined)) return true;
-    this.#failIfSwapped(started, this.compareInputs().check(started, subject));
-    return !this.#run.isOver;
-  }
-
-  /** Whether an operation may be performed now. If not, it begins later, or the run has failed. */
-  mayBegin(started: StartedOperation): boolean {
-    if (!hasEffect(started)) return true;
-
-    // An operation of the same name may still start, and this one could have taken its idempotency key.
-    if (started.isUncertain && started.wasStarted) {
-      this.#beginAfterNamesakes(started);
-      return false;
+    if (followsIo && !branch && scope === undefined && isSequential()) {
+      this.#sequentialTurn = order.turn;
+      this.#warn(operation);
+    } else if (branch) {
+      if (followsIo) (this.#branchesAfterIo ??= new Set()).add(branch);
+      if (hasEffect(operation) && this.#branchesAfterIo?.delete(branch) === true) is = 'branch';
+    } else if (followsIo) {
+      is = 'unknown';
     }
 
-    if (started.at >= ITEMS || this.#inputs?.isIncomplete !== true) return true;
-    if (this.#timers.isStillWaiting('forEarlierResult')) {
-      this.#heldBack.push(started);
-      return false;
-    }
-
-    this.#failIfSwapped(started, this.#inputs.checkUnclaimed(started));
-    return !this.#run.isOver;
+    if (identity.key !== undefined) return { is, tag: this.hash(identity.key) };
+    if (is === 'ordered') return this.#findEarlierTag(operation, identity) ?? ORDERED;
+    const derived = scope !== undefined && isSequential() ? scope : identity.derive?.();
+    return derived === undefined ? { is } : { is, tag: this.hash(derived), isDerived: true };
   }
 
-  /** Begins the delayed operations. Returns false if they have to wait longer. */
-  beginDelayed(): boolean {
-    if (this.hasDelayed && this.#inputs!.isIncomplete && this.#timers.isStillWaiting('forEarlierResult')) return false;
-    for (const started of this.#heldBack.splice(0)) if (!this.#run.isOver) this.#run.begin(started);
+  /** An earlier run may have reached an operation after I/O, although this one has not. */
+  #findEarlierTag({ kind, name }: Pick<Operation, 'kind' | 'name'>, { derive }: OperationIdentity): Origin | undefined {
+    const { log, scope, started, items } = this.#execution;
+    if (log.tags.size === 0) return undefined;
+    const tags = [scope, derive?.()].flatMap((text) => (text === undefined ? [] : [this.hash(text)]));
+    if (!tags.some((tag) => log.tags.has(tag))) return undefined;
+
+    const path = items.current?.path;
+    const isCandidate = (logged: LoggedOperation): boolean =>
+      logged.kind === kind && logged.name === name && logged.item?.path === path && !started.has(logged.at);
+    const candidates = [...log.operations.values()].filter(isCandidate).toSorted((first, second) => first.at - second.at);
+    const tag = candidates.find((logged) => logged.tag === undefined || tags.includes(logged.tag))?.tag;
+    return tag === undefined ? undefined : { is: 'ordered', tag, isDerived: true };
+  }
+
+  /** Salted, so that the step log does not confirm a guess of the text. */
+  hash(text: string): string {
+    return sha256Hex(`${this.#options.idempotencyKey} ${text}`).slice(0, 16);
+  }
+
+  /** Checks an operation that has its position. Returns false if the run has failed. */
+  accepts(started: StartedOperation, origin: Origin, logged: LoggedOperation | undefined): boolean {
+    if (origin.is === 'ordered' || origin.isDerived === true) return true;
+    if (origin.is === 'branch') return started.kind !== 'step' || this.#claim(started, logged);
+    if (started.tag !== undefined) return true;
+
+    // The protocol of workers promises matching by name. A handler may continue what it has stored, unless it then had an order.
+    started.isUncertain = this.#execution.isRelayed || (started.wasStarted && !this.#hasOrderedNamesake(logged!));
+    return started.isUncertain || this.#refuse(started, 'in code whose parallel branch is unknown, as under a concurrency limiter');
+  }
+
+  /** Branches that one event has woken together keep their order, so they may share a name. */
+  #claim(started: StartedOperation, logged: LoggedOperation | undefined): boolean {
+    const { log } = this.#execution;
+    const key = namesakeKey(started);
+    const claim = (this.#claims ??= new Map()).get(key) ?? { branches: new Set(log.announced.get(key)), turn: -1 };
+    const isFree = claim.branches.size === 0 || claim.branches.has(started.branch!) || claim.turn === started.turn;
+    if (!isFree && !log.hasComparedInputs) return this.#refuse(started, 'in more than one branch of Promise.all');
+
+    this.#claims.set(key, claim);
+    claim.branches.add(started.branch!);
+    claim.turn = started.turn;
+    // An interrupted step has used its idempotency key, so the next run must know of the claim.
+    started.needsAnnouncing = logged === undefined;
+    if (started.tag === undefined) this.#warn(started);
     return true;
   }
 
-  noteClosed(started: StartedOperation): void {
-    this.#unlabelled.delete(started);
+  #hasOrderedNamesake(logged: LoggedOperation): boolean {
+    const isNamesake = (other: LoggedOperation): boolean => other !== logged && namesakeKey(other) === namesakeKey(logged);
+    return !isNumbered(logged) && [...this.#execution.log.operations.values()].some(isNamesake);
   }
 
-  /**
-   * Whether to delay the delivery of a stored result. There are two cases:
-   * - The result's operation has not started yet. Later results must wait for it, because parallel workers that share a queue
-   * only take the same items again if they get their results in the stored order.
-   * - Only a name identifies the operation. Its result waits in case a second operation with that name starts.
-   */
-  holdsBack({ at, kind, branch = '' }: EndedEntry, started: StartedOperation | undefined): boolean {
-    if (started === undefined && isUnordered({ branch })) return false;
-    const isHeld = started === undefined ? branch !== '' && at < COMPENSATIONS : started.isUncertain && started.isStored;
-    if (!isHeld || kind === 'sleep') return false;
-    return this.#timers.isStillWaiting(started === undefined ? 'forEarlierResult' : 'forNamesake');
-  }
-
-  /** Returns false, and fails the run, if a stored result or an idempotency key may belong to another operation of the same name. */
-  #isDistinct(started: StartedOperation, isAfterIo: boolean): boolean {
-    if (started.kind === 'sleep') return true;
-    const hasOwnBranch = started.branch !== undefined && started.branch !== '*' && !isNumbered(started);
-    if (hasOwnBranch) return true;
-    if (started.isUncertain && started.wasStarted && this.#run.log.ambiguous.has(namesakeKey(started))) {
-      return this.#failAsAmbiguous(started, false);
-    }
-
-    if (isAfterIo) {
-      for (const other of this.#unlabelled) {
-        const hasSameName = other.owner === started.owner && other.kind === started.kind && other.name === started.name;
-        if (!hasSameName || !(other.isUncertain || started.isUncertain)) continue;
-        if (other.isStored || started.isStored) return this.#failAsAmbiguous(started, true);
-        if (!other.isUncertain || !started.isUncertain || !hasEffect(started)) continue;
-        if (other.wasStarted || started.wasStarted) return this.#failAsAmbiguous(started, false);
-        started.isParallel = true;
-      }
-    }
-
-    this.#unlabelled.add(started);
-    return true;
-  }
-
-  /** Without `isMismatch`, a plain retry of the dead letter does not start from the top under new idempotency keys. */
-  #failAsAmbiguous(started: StartedOperation, isMismatch: boolean): false {
-    const error = new NonDeterminismError(
-      `NonDeterminismError: ${describeOperation(started)} is started in parallel after I/O outside a step, so its stored results and idempotency keys cannot be told apart; run the branches with ctx.map, give each its own name or move that I/O into a step, then check what took effect and retry the dead letter with --restart`,
+  #refuse(started: StartedOperation, where: string): false {
+    const location = callerLocation();
+    const key = started.kind === 'step' ? ', give the step a key of its own, as in { key: order.id },' : '';
+    this.#execution.fail(
+      new NonDeterminismError(
+        `NonDeterminismError: ${location === null ? '' : `${location}: `}${describeOperation(started)} follows I/O outside a step ${where}, so a replay could give it the result or the idempotency key of another item; move that I/O into a step${key} or use ctx.map`,
+      ),
     );
-    this.#stop({ is: 'threw', error: asFinal(error), ...(isMismatch && { isMismatch }) });
     return false;
   }
 
-  #beginAfterNamesakes(started: StartedOperation): void {
-    const waited = new Promise<void>((resolve) => void this.#options.pause(HOLD_BACK_MS.forNamesake, resolve));
-    const begin = (): void => {
-      started.wasStarted = false;
-      if (!this.#run.isOver) this.#run.begin(started);
-    };
-    void this.#run.hold(waited.then(begin));
-  }
-
-  /**
-   * Fails the run if parallel branches have swapped their inputs. This does not set `isMismatch`: a retry of the dead letter
-   * would then start from the top and repeat the finished steps.
-   */
-  #failIfSwapped(started: StartedOperation, swap: Swap | null): void {
-    if (swap === null) return;
-    const problem =
-      swap === 'hidden'
-        ? 'now starts in another order, and no local variable shows which item each branch has, so stored results could be swapped; name each step by its item'
-        : `one branch now has the ${JSON.stringify(swap.variable)} that another had in an earlier run, so stored results would be swapped; take each item from its queue before that I/O`;
-    const error = new NonDeterminismError(
-      `NonDeterminismError: ${describeOperation(started)} ran in parallel after I/O outside a step, and ${problem}, or move the I/O into a step`,
+  #warn(operation: Pick<Operation, 'kind' | 'name'>): void {
+    const { handler, canSuspend } = this.#options;
+    if (!canSuspend || this.isIoDeclared || this.#execution.isRelayed || warnedHandlers.has(handler)) return;
+    warnedHandlers.add(handler);
+    const location = callerLocation();
+    if (location === null) return; // the handler is one of Skein's own
+    process.emitWarning(
+      `${location}: ${describeOperation(operation)} follows I/O outside a step, which every replay repeats; move that I/O into a step, or pass it to ctx.busy if it is meant to repeat`,
+      { type: 'SkeinWarning', code: 'skein-replay-lint' },
     );
-    this.#stop({ is: 'threw', error: asFinal(error) });
   }
 }

@@ -64,6 +64,11 @@ export function runServices({ message }: Pick<AgentContext, 'message'>): RunServ
   return ServedMessage.read(message);
 }
 
+/** Like `ctx.busy`, for Skein's own I/O, after which the handler's operations keep their order. `work` must not await an operation. */
+export function awaitOwnIo<T>(ctx: Pick<AgentContext, 'message' | 'busy'>, work: Promise<T>): Promise<T> {
+  return runServices(ctx)?.execution.extendTurn(work) ?? ctx.busy(work);
+}
+
 /** The item of `ctx.map` whose context this is. */
 export function contextItem(ctx: Pick<AgentContext, 'message'>): MapItem | undefined {
   return runServices(ctx)?.items?.get(ctx);

@@ -3,58 +3,40 @@
  * between, so that parallel branches start their next operations in the same order in every run.
  */
 import type { Json } from '../../../../core/kernel/index.ts';
-import type { BranchGuard } from './branch-guard.ts';
-import { noteFailure } from './caught-failures.ts';
-import { COMPENSATIONS, type EndedEntry, type Operation, type StepLog, type StepRequest } from '../core/index.ts';
-import type { ExecutionOptions, StartedOperation } from './execution-types.ts';
+import { COMPENSATIONS, type EndedEntry, ITEMS } from '../core/index.ts';
 import { asFinal } from '../failures.ts';
-import { isUnordered, type OperationOrder } from './operation-order.ts';
-import type { SignalWaits } from '../inference.ts';
+import { endOfMicrotasks } from './call-sites.ts';
+import type { ExecutionOptions, StartedOperation } from './execution-types.ts';
+import type { Execution } from './execution.ts';
+import { noteFailure } from './failed-operations.ts';
+import type { HoldBackTimers } from './hold-back.ts';
+import { isUnordered } from './operation-order.ts';
+import { usesOf } from './operation-promise.ts';
+import type { SignalWaits } from './signal-waits.ts';
+import { mismatchEnd } from './started-operation.ts';
 
 /** Thrown when decoding a signal with invalid data. The wait then starts again. */
 export class InvalidSignal extends Error {}
 
 const NO_PARTS: readonly Json[] = [];
 
-/** The part of `Execution` that receives results. */
-interface ReceivingRun {
-  readonly log: StepLog;
-  readonly order: OperationOrder;
-  readonly started: ReadonlyMap<number, StartedOperation>;
-  readonly isOver: boolean;
-  readonly isBehindLog: boolean;
-  deliveries: number;
-  lastEnded: number;
-  begin(started: StartedOperation): void;
-  close(started: StartedOperation, state: 'ended'): void;
-  fail(error: unknown, failed: Operation): void;
-  send(request: StepRequest): Promise<boolean>;
-  scheduleTick(): void;
-}
-
 export class ResultDelivery {
-  /**
-   * The failed steps and calls that the handler has received since it last started an operation. If it throws now, they are taken
-   * as the cause.
-   */
+  /** The failed steps and calls that the handler has received since it last started an operation. */
   lastFailures: EndedEntry[] = [];
-  readonly #run: ReceivingRun;
+  readonly #run: Execution;
   readonly #options: ExecutionOptions;
-  readonly #guard: BranchGuard;
-  readonly #signals: SignalWaits<StartedOperation>;
+  readonly #timers: HoldBackTimers;
+  readonly #signals: SignalWaits;
   readonly #awaited: Set<StartedOperation>;
   #isDelivering = false;
+  /** The number of pending calls of `extendTurn`, and the end of the last one's turn. */
+  #extensions = 0;
+  #lastExtension: Promise<void> | undefined;
 
-  constructor(
-    run: ReceivingRun,
-    options: ExecutionOptions,
-    guard: BranchGuard,
-    signals: SignalWaits<StartedOperation>,
-    awaited: Set<StartedOperation>,
-  ) {
+  constructor(run: Execution, options: ExecutionOptions, timers: HoldBackTimers, signals: SignalWaits, awaited: Set<StartedOperation>) {
     this.#run = run;
     this.#options = options;
-    this.#guard = guard;
+    this.#timers = timers;
     this.#signals = signals;
     this.#awaited = awaited;
   }
@@ -67,32 +49,66 @@ export class ResultDelivery {
 
   /** Whether a handler that may start nothing new has received every stored result that it can reach. */
   get isCaughtUp(): boolean {
-    // A new unordered operation cannot run here, so the handler will not reach the results behind it.
-    const isBlocked = [...this.#run.started.values()].some((started) => isUnordered(started) && !started.wasStarted);
+    // A new unordered operation that cannot run here keeps the handler from reaching the results behind it.
+    const isBlocked = [...this.#run.started.values()].some(
+      (started) => isUnordered(started) && !started.wasStarted && !this.#run.mayBeginInReplay(started),
+    );
     for (const entry of this.#run.log.undelivered.values()) {
       if (entry.at < COMPENSATIONS && !isUnordered(entry) && !isBlocked) return false;
     }
     return true;
   }
 
-  get #hasOpenUnordered(): boolean {
-    return [...this.#run.started.values()].some((started) => isUnordered(started) && started.state === 'open');
-  }
-
   /** Delivers the next result. Returns whether the handler has received one, or one is about to be delivered. */
   deliverNext(): boolean {
-    if (this.#run.isOver || this.#isDelivering) return this.#isDelivering;
+    if (this.#isDelivering || this.#extensions > 0) return true;
+    if (this.#run.isOver) return false;
     for (const entry of this.#run.log.undelivered.values()) {
       const started = this.#run.started.get(entry.at);
-      // The handler reaches the other operations only after the unordered ones, even if it has stored them earlier.
-      if (started === undefined && this.#run.order.unordered !== undefined && this.#hasOpenUnordered) continue;
-      if (this.#guard.holdsBack(entry, started)) return true;
+      if (started === undefined ? this.#waitsForStart(entry) : this.#waitsForNamesake(started)) return true;
       if (started === undefined || started.state === 'abandoned') continue;
       this.#run.log.undelivered.delete(entry.at);
       this.#deliver(started, entry);
       return true;
     }
     return false;
+  }
+
+  /**
+   * For Skein's own I/O within the handler's code. No result is delivered meanwhile, and callers continue in the order of their calls.
+   * What they start next therefore keeps its order in every run, and does not count as following I/O.
+   */
+  extendTurn<T>(work: Promise<T>): Promise<T> {
+    const { order } = this.#run;
+    if (order.followsIo) return work;
+
+    const resume = (): Promise<T> => {
+      order.beginTurn();
+      this.#extensions -= 1;
+      this.#run.scheduleTick();
+      return work;
+    };
+    const resumed = Promise.allSettled([work, this.#lastExtension, endOfMicrotasks()]).then(resume);
+    this.#extensions += 1;
+    this.#lastExtension = Promise.allSettled([resumed]).then(endOfMicrotasks);
+    return resumed;
+  }
+
+  /** Later results wait for one whose parallel operation has not started yet, because their order decides what the handler does next. */
+  #waitsForStart(entry: EndedEntry): boolean {
+    const { at, branch = '' } = entry;
+    // The handler reaches the other operations only after the unordered ones, even if it has stored them earlier.
+    if (branch === '' || isUnordered(entry) || at >= COMPENSATIONS || this.#run.hasOpenUnordered) return false;
+    if (this.#timers.isStillWaiting('forEarlierResult')) return true;
+
+    // An item may be waiting for its turn, under a concurrency limit that has changed.
+    if (at >= ITEMS) return false;
+    this.#run.stop(mismatchEnd(entry, 'does not start it'));
+    return true;
+  }
+
+  #waitsForNamesake({ isUncertain, isStored, kind }: StartedOperation): boolean {
+    return isUncertain === true && isStored && kind !== 'sleep' && this.#timers.isStillWaiting('forNamesake');
   }
 
   /**
@@ -106,7 +122,9 @@ export class ResultDelivery {
       this.#awaited.delete(started);
       this.#run.scheduleTick();
       if (started.state === 'abandoned') return;
-      if (started.kind === 'signal' && !this.#signals.accept(started, resolveOrReject === started.resolve ? entry : null)) return;
+      const isRejected = resolveOrReject === started.reject;
+      const received = started.kind === 'signal' && !isRejected ? this.#signals.receive(started, entry, value) : { value };
+      if (received === null) return;
 
       this.#run.close(started, 'ended');
       started.ending = entry;
@@ -114,7 +132,6 @@ export class ResultDelivery {
       if (!isUnordered(started)) this.#run.lastEnded = started.at;
       this.#run.order.beginTurn();
       this.#run.deliveries += 1;
-      this.#signals.graph.results = this.#run.deliveries;
       if (started.owner !== undefined) started.owner.deliveries = this.#run.deliveries;
 
       if (entry.error !== undefined) {
@@ -122,7 +139,9 @@ export class ResultDelivery {
         noteFailure(value, entry, this.#run.log);
       }
       if (started.isStored) this.#options.onProgress();
-      resolveOrReject(value);
+      if (isRejected) this.#run.noteRejection(started.promise, value, entry);
+      else usesOf(started.promise).settle('fulfilled');
+      resolveOrReject(received.value);
     };
 
     const fail = (error: unknown): void => {

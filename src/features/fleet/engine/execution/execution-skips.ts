@@ -20,10 +20,8 @@ export function startAnywhere<T>(execution: Execution, owner: MapItem | undefine
 /** Passes over a stored operation whose code is gone. If it still waits, it is abandoned like the loser of a race. */
 export function skipStored(execution: Execution, logged: LoggedOperation, owner: MapItem | undefined): void {
   const { at, kind, name, branch, item } = logged;
-  const placed = { ...logged, isAfterIo: false, isUncertain: false };
-  const skipped = createOperation({ kind, name, begin: ignore, decode: ignore }, placed, logged, owner, -1, () => {});
+  const skipped = createOperation({ kind, name, begin: ignore, decode: ignore }, logged, logged, owner, -1, () => {});
   skipped.state = 'abandoned';
-  void skipped.promise.then(ignore); // so that it is not reported as unawaited
 
   execution.started.set(at, skipped);
   execution.log.undelivered.delete(at);

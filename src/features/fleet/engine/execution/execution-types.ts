@@ -5,6 +5,7 @@
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { Ending, LoggedOperation, Operation, EndedEntry, StepEntry, StepRequest, Suspended } from '../core/index.ts';
 import type { MapItem } from '../operations/map-items.ts';
+import type { OperationPromise } from './operation-promise.ts';
 
 /** Starts a timer that does not count against the handler's time limit, and returns a function that cancels it. */
 export type Pause = (ms: number, callback: () => void) => () => void;
@@ -27,7 +28,7 @@ export interface StepLink {
 export type RunEnd =
   | { readonly is: 'returned'; readonly value: unknown }
   /**
-   * `failed` is the step or call whose failure the handler did not catch. `isMismatch`: the handler does not match the step log.
+   * `failed` is the step or call that a retry of the dead letter runs again. `isMismatch`: the handler does not match the step log.
    */
   | { readonly is: 'threw'; readonly error: unknown; readonly failed?: EndedEntry | undefined; readonly isMismatch?: true }
   | { readonly is: 'lost'; readonly error: unknown }
@@ -37,8 +38,12 @@ export interface ExecutionOptions {
   /** Identifies the handler: the same object for all runs of an agent. */
   readonly handler: object;
   readonly canSuspend: boolean;
-  /** Whether the idempotency key of a step derives from its name. See `hasPositionalSteps`. */
-  readonly isNamed: boolean;
+  /** The handler's time limit. */
+  readonly timeoutMs: number;
+  /** Whether the last run went on after it was suspended. */
+  readonly isWoken: boolean;
+  /** Whether the run only checks that the handler matches its stored steps. */
+  readonly isCheck: boolean;
   readonly idempotencyKey: string;
   readonly pause: Pause;
   /** Compares an operation with its stored form. See `replay-check.ts`. */
@@ -57,10 +62,27 @@ export type DecodeEnding = (ending: Ending, parts: readonly Json[]) => unknown;
 /** Starts an operation. `logged` is what the step log has from an earlier start of it. */
 export type BeginOperation = (operation: Operation, logged: LoggedOperation | undefined) => Promise<void>;
 
-/**
- * An operation that the handler has started in this run. `isUncertain` means that only its name distinguishes it from parallel
- * operations.
- */
+/** What tells an operation from others of its name. See `branch-guard.ts`. */
+export interface OperationIdentity {
+  /** The option `key` of a step. */
+  readonly key?: string | undefined;
+  /** Returns a text that covers all that the operation does. */
+  readonly derive?: (() => string) | undefined;
+  /** With `derive`: it has no effect, so newer code may add it before stored operations. */
+  readonly isReadOnly?: boolean | undefined;
+}
+
+export interface StartOptions {
+  /** The function of a step or the data of a call, which a replay compares. */
+  readonly subject?: unknown;
+  /** Default: the caller's branch, from `currentBranch`. */
+  readonly branch?: string | null | undefined;
+  /** Set only for a compensation or a race, whose position in the log is fixed. */
+  readonly position?: Pick<Operation, 'at' | 'item'> | undefined;
+  readonly identity?: OperationIdentity | undefined;
+}
+
+/** An operation that the handler has started in this run. */
 export interface StartedOperation extends Operation {
   readonly begin: BeginOperation;
   readonly decode: DecodeEnding;
@@ -75,25 +97,25 @@ export interface StartedOperation extends Operation {
   deliveredAt?: number;
   /** Set once it has been passed to `ctx.race`. */
   isRaced?: true;
+  /** For a race: set once one of its operations has ended. */
+  isDeciding?: boolean;
   /** The promise that the handler got, if that wraps `promise`. */
   wrapper?: Promise<unknown>;
   /** Aborts a step that has lost a race. It exists only if the step has read its signal. */
   controller?: AbortController;
   /** Whether an earlier run has started it, and this run has not checked yet for a parallel operation of its name. */
   wasStarted: boolean;
-  /** Set if another operation of its name is open, and neither has a known branch. */
-  isParallel?: true;
   /** The number of results that the handler had received when it first awaited this operation. */
   awaitedAt?: number;
-  readonly promise: Promise<unknown>;
-  /** The hashes of the values that it uses, if they are to be stored before it starts. */
-  inputs?: readonly string[] | undefined;
+  readonly promise: OperationPromise<unknown>;
+  /** Whether the step log has to show that it starts before it may. */
+  needsAnnouncing?: boolean;
   dataHash?: string;
-  isUncertain: boolean;
+  /** Whether only its name distinguishes it from parallel operations. See `namesakes.ts`. */
+  isUncertain?: boolean;
+  isReadOnly?: true;
   /** Whether an earlier run has stored its result. */
   readonly isStored: boolean;
   /** The stretch of handler code that started it. See `OperationOrder`. */
   readonly turn: number;
-  /** Set if the flow actor carries it out, so that it takes effect even if the handler does not await it. */
-  isRequest?: true;
 }

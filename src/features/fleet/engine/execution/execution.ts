@@ -9,21 +9,17 @@
  * - `void`: it has to start again.
  * - `dormant`: it is a signal wait that lost a `Promise.race` and gave its signal back.
  *
- * I/O outside steps can make parallel branches start their operations in another order than before. Three helpers deal with
- * parallel code:
+ * Four helpers deal with parallel code:
  * - `OperationOrder` assigns positions.
  * - `BranchGuard` keeps branches from taking each other's results and idempotency keys.
- * - `SignalWaits` takes signals back from waits that lost a `Promise.race`. Its `graph` records promises to see what is still
- * awaited. `unrecorded` hides this file's own promises from that graph.
+ * - `SignalWaits` takes signals back from waits that lost a `Promise.race`.
+ * - `UnawaitedWork` finishes what the handler has not waited for.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { CancelledError } from '../../../../core/kernel/index.ts';
-import { BranchGuard } from './branch-guard.ts';
-import { reportFailures } from './caught-failures.ts';
 import {
   COMPENSATIONS,
   type EndedEntry,
-  ITEMS,
   type LoggedOperation,
   type Operation,
   type OperationKind,
@@ -32,15 +28,28 @@ import {
   StepLog,
   type StepRequest,
 } from '../core/index.ts';
-import { ResultDelivery } from './execution-results.ts';
-import type { BeginOperation, DecodeEnding, ExecutionOptions, RunEnd, StartedOperation, StepLink } from './execution-types.ts';
 import { asFinal } from '../failures.ts';
-import { HoldBackTimers } from './hold-back.ts';
 import { type MapItem, MapItems } from '../operations/map-items.ts';
-import { isUnordered, OperationOrder, type PlacedOperation, type Unordered } from './operation-order.ts';
-import { currentBranch, skeinHandlerRoot, unrecorded, SignalWaits } from '../inference.ts';
-import { createOperation, describeOperation, hasEffect, mismatchEnd, type OperationRequest } from './started-operation.ts';
-import { findAbandoned } from './unawaited.ts';
+import { BranchGuard, type Origin } from './branch-guard.ts';
+import { afterMicrotasks, currentBranch, endOfMicrotasks, skeinHandlerRoot } from './call-sites.ts';
+import { ResultDelivery } from './execution-results.ts';
+import type {
+  BeginOperation,
+  DecodeEnding,
+  ExecutionOptions,
+  RunEnd,
+  StartedOperation,
+  StartOptions,
+  StepLink,
+} from './execution-types.ts';
+import { reportFailures } from './failed-operations.ts';
+import { HoldBackTimers } from './hold-back.ts';
+import { checkNamesakes, NAMESAKE_WAIT_MS } from './namesakes.ts';
+import { isUnordered, OperationOrder, type Unordered } from './operation-order.ts';
+import { observe, usesOf } from './operation-promise.ts';
+import { SignalWaits } from './signal-waits.ts';
+import { createOperation, describeOperation, hasEffect, mismatchEnd } from './started-operation.ts';
+import { catchUnhandledFailure, UnawaitedWork } from './unawaited.ts';
 
 /** How many of a suspended run's waits are listed in the ledger. */
 const AUDITED_WAITS_MAX = 8;
@@ -56,6 +65,9 @@ const PROGRESS_REQUESTS: ReadonlySet<StepRequest['do']> = new Set([
   'wait',
 ]);
 
+const ORDERED: Origin = { is: 'ordered' };
+const ignore = (): void => {};
+
 const scopes = new AsyncLocalStorage<{ readonly execution: Execution; readonly scope: string }>();
 
 export class Execution {
@@ -67,8 +79,8 @@ export class Execution {
   readonly created: StartedOperation[] = [];
   /** The promises of calls that were refused before they started. */
   invalidCalls: Set<unknown> | undefined;
-  /** The async methods of the context that have failed before the handler awaited them. */
-  failedMethods: { readonly name: string; readonly promise: Promise<unknown> }[] | undefined;
+  /** Set if the handler runs in an external worker, so that its promises say nothing about what it awaits. */
+  isRelayed = false;
   /** Whether the handler itself has returned or thrown. */
   hasSettled = false;
   /**
@@ -79,8 +91,6 @@ export class Execution {
   deliveries = 0;
   /** The position of the ordered operation whose result was delivered last, or -1. */
   lastEnded = -1;
-  /** The steps that the handler had not waited for when it returned. */
-  abandoned: readonly StartedOperation[] = [];
   /** The skipped steps whose idempotency keys `StepRunner` has yet to count, so that no later step gets one of them. */
   skippedSteps: Pick<StartedOperation & LoggedOperation, 'name' | 'branch' | 'owner'>[] | undefined;
   readonly #options: ExecutionOptions;
@@ -93,14 +103,28 @@ export class Execution {
    * Set by `replay`, which runs the handler only to catch up with the log. Its operations then return stored results and start
    * nothing.
    */
-  #replay: { readonly onCaughtUp: () => void; readonly done: () => void; isOver: boolean } | null = null;
+  #replay: { readonly onCaughtUp: () => void; readonly end: (end: RunEnd | null) => void; isOver: boolean } | null = null;
+  /** Set once the handler has returned, while the work that it has not awaited may go on. */
+  #returned: RunEnd | null = null;
   readonly order: OperationOrder = new OperationOrder(this.log, this.started);
-  readonly #signals: SignalWaits<StartedOperation>;
+  readonly guard: BranchGuard;
+  readonly #signals: SignalWaits = new SignalWaits(this);
   #items: MapItems | undefined;
   readonly #timers: HoldBackTimers;
-  readonly #guard: BranchGuard;
   readonly #results: ResultDelivery;
-  #openCount = 0;
+  #unawaited: UnawaitedWork | undefined;
+  /** The promises that were rejected before anything had subscribed to them. */
+  #unusedFailures: { readonly promise: Promise<unknown>; readonly error: unknown; readonly entry?: EndedEntry | undefined }[] = [];
+  /** The new operations of a turn that has delivered a failure. They begin when that turn ends. */
+  #afterFailure: StartedOperation[] | null = null;
+  /** The operations that have not ended. */
+  readonly #open = new Set<StartedOperation>();
+  #openUnordered = 0;
+  /** Whether the run still expects the operation that the last one started after its suspension. */
+  #expectsLateOperation: boolean;
+  #mayWake = true;
+  #lastRequest: Promise<boolean> | undefined;
+  #watchedFailures = 0;
   /** The number of running steps and other tasks that keep the handler from being suspended. */
   #busyCount = 0;
   #pendingRequests = 0;
@@ -112,24 +136,15 @@ export class Execution {
     this.#options = options;
     this.#link = link;
     this.#signal = signal;
-    const scheduleTick = (): void => this.scheduleTick();
-    this.#signals = new SignalWaits(this, options, scheduleTick);
-    this.#timers = new HoldBackTimers(options.pause, scheduleTick);
-    this.#guard = new BranchGuard(this, options, this.#timers, (end) => this.#stop(end));
-    this.#results = new ResultDelivery(this, options, this.#guard, this.#signals, this.#awaited);
+    this.#expectsLateOperation = options.isWoken;
+    this.#timers = new HoldBackTimers(options, () => this.scheduleTick());
+    this.guard = new BranchGuard(this, options);
+    this.#results = new ResultDelivery(this, options, this.#timers, this.#signals, this.#awaited);
   }
 
   /** Whether the run has ended, so that nothing more is started or delivered. */
   get isOver(): boolean {
     return this.#end !== null;
-  }
-
-  /**
-   * Whether the handler can be run again from the top now. A running step prevents that, because it might depend on the handler
-   * continuing.
-   */
-  get canRestart(): boolean {
-    return this.#options.canSuspend && this.#busyCount === 0;
   }
 
   get canSuspend(): boolean {
@@ -166,6 +181,10 @@ export class Execution {
     return this.#paused.size > 0;
   }
 
+  get hasOpenUnordered(): boolean {
+    return this.#openUnordered > 0;
+  }
+
   /** Whether the log continues beyond the operations that the handler has started. */
   get isBehindLog(): boolean {
     return this.order.next < this.log.extent || this.items.unclaimed.size > 0;
@@ -194,31 +213,26 @@ export class Execution {
     this.log.values.beginRun();
     this.order.beginTurn();
 
-    let hasWaited = false;
-    const raced = new Set([...this.log.operations.values()].flatMap(({ contestants = [] }) => contestants));
-    for (const { at, kind, inputs } of this.log.operations.values()) {
-      hasWaited ||= kind === 'signal' && at < ITEMS && !raced.has(at);
-      if (inputs !== undefined) this.#guard.compareInputs();
-    }
-
     return new Promise((resolve) => {
       this.#finish = resolve;
-      const settled = (end: RunEnd): void => {
+      const threw = (error: unknown): void => {
         this.hasSettled = this.isSpoiled = true;
-        if (end.is === 'returned' && this.#replay === null) this.#checkAllStarted();
-        if (end.is === 'returned') this.abandoned = findAbandoned(this.started.values(), this.log, this.order.turn);
-        this.#stop(end);
+        if (this.#results.lastFailures.length === 0) this.#stopWithError(error);
+        else afterMicrotasks(() => this.#stopWithError(error));
       };
-      const threw = (error: unknown): void => settled({ is: 'threw', error, failed: this.#results.lastFailures[0] });
+      const settled = (value: unknown): void => {
+        this.hasSettled = this.isSpoiled = true;
+        this.#returned = { is: 'returned', value };
+        if (this.#end === null) afterMicrotasks(this.#finishUnawaited);
+        else this.#wake();
+      };
       const returned = (value: unknown): void => {
         const work = finishWork?.();
-        if (work === undefined) settled({ is: 'returned', value });
-        else void work.then(() => settled({ is: 'returned', value }), threw);
+        if (work === undefined) settled(value);
+        else void work.then(() => settled(value), threw);
       };
 
-      const root = (): Promise<void> => skeinHandlerRoot(handler, returned, threw);
-      this.#signals.graph.run(root, hasWaited);
-      if (this.#signals.graph.isOn) this.#signal.addEventListener('abort', this.#abort, { once: true });
+      void skeinHandlerRoot(handler, returned, threw);
     });
   }
 
@@ -228,7 +242,6 @@ export class Execution {
     this.#signal = signal;
     this.#end = null;
     this.log.values.beginRun();
-    this.#signals.graph.setRecording(this.#signals.graph.isComplete);
     return new Promise((resolve) => {
       this.#finish = resolve;
       signal.addEventListener('abort', this.#abort, { once: true });
@@ -252,94 +265,163 @@ export class Execution {
         resolve(runEnd);
       };
 
-      this.#replay = { onCaughtUp, done: () => end(null), isOver: false };
+      this.#replay = { onCaughtUp, end, isOver: false };
       void skeinHandlerRoot(
         handler,
-        (value) => (this.#replay!.isOver || this.#checkAllStarted()) && end({ is: 'returned', value }),
+        (value) => {
+          this.#returned = { is: 'returned', value };
+          this.scheduleTick();
+        },
         (error) => end({ is: 'threw', error, failed: this.#results.lastFailures[0] }),
       );
       this.scheduleTick();
     });
   }
 
-  /**
-   * Starts the handler's next operation, and returns the promise that the handler awaits.
-   * - `begin` performs the operation. It is not called if the log already has the operation.
-   * - `subject` is the function of a step or the data of a call. It is checked for swapped inputs.
-   * - `position` is set only for a compensation or a race, whose position in the log is fixed.
-   */
-  start(
-    kind: OperationKind,
-    name: string,
-    begin: BeginOperation,
-    decode: DecodeEnding,
-    subject?: unknown,
-    branch: string | null = this.items.current === undefined ? currentBranch() : null,
-    position?: Pick<Operation, 'at' | 'item'>,
-  ): Promise<unknown> {
-    const started = unrecorded(() => this.#start({ kind, name, begin, decode }, subject, branch, position));
-    const isLive = this.#end === null && this.#replay === null;
-    if (kind === 'signal' && isLive && started.owner === undefined) this.#signals.add(started);
-    return started.promise;
-  }
-
-  #start(
-    request: OperationRequest,
-    subject: unknown,
-    branch: string | null,
-    position: Pick<Operation, 'at' | 'item'> | undefined,
-  ): StartedOperation {
-    const { kind, name } = request;
-    const isReplayed = this.#replay !== null && (position?.at ?? 0) < COMPENSATIONS;
+  /** Starts the handler's next operation, and returns the promise that the handler awaits. `begin` performs it, unless the log has it. */
+  start(kind: OperationKind, name: string, begin: BeginOperation, decode: DecodeEnding, options: StartOptions = {}): Promise<unknown> {
+    const { subject, position, identity } = options;
     const owner = this.items.current;
-    let placed: PlacedOperation;
-    if (position !== undefined) placed = { ...position, kind, name, isAfterIo: false, isUncertain: false };
-    else if (owner === undefined) placed = this.order.place(kind, name, branch);
-    else placed = this.items.place(owner, kind, name);
+    const { branch = owner === undefined ? currentBranch() : null } = options;
+    if (this.#end !== null) this.#wake();
+
+    const isLive = this.#end === null && position === undefined;
+    const origin = isLive ? this.guard.findOrigin({ kind, name }, branch, identity) : ORDERED;
+    const readHash = identity?.isReadOnly === true ? this.guard.hash(identity.derive!()) : undefined;
+    let placed: Operation;
+    if (position !== undefined) placed = { ...position, kind, name };
+    else if (owner === undefined) placed = this.order.place(kind, name, branch, origin.tag, readHash);
+    else placed = this.items.place(owner, kind, name, origin.tag, readHash);
 
     const { at } = placed;
     const logged = this.log.operations.get(at);
-    const started = createOperation(request, placed, logged, owner, this.order.turn, this.#noteAwaited);
+    const started = createOperation({ kind, name, begin, decode }, placed, logged, owner, this.order.turn, this.noteAwaited);
     const { scope } = this;
     if (scope !== undefined && at < COMPENSATIONS) Object.assign(started, { scope });
+    if (readHash !== undefined) Object.assign(started, { dataHash: readHash, isReadOnly: true });
     this.created.push(started);
-    if (isReplayed && this.#replay!.isOver) return started;
+
+    if (this.#admit(started) && this.#isConsistent(started, origin, logged, subject)) this.#continue(started, logged);
+    return started.promise;
+  }
+
+  /** Adds a new operation to the run. Returns false if the run is over. */
+  #admit(started: StartedOperation): boolean {
+    if (this.#replay?.isOver === true && started.at < COMPENSATIONS) return false;
 
     if (this.started.size === 0) this.#signal.addEventListener('abort', this.#abort, { once: true });
-    this.#openCount += 1;
+    this.#open.add(started);
+    if (isUnordered(started)) this.#openUnordered += 1;
     if (this.#signal.aborted) this.#abort();
     if (this.#link.isHeld?.() === false) this.#endAsLost(new Error('the host has reloaded, or its lease has ended'));
     if (this.#end !== null) {
       this.isSpoiled = true;
-      return started;
+      return false;
     }
 
-    this.started.set(at, (this.lastStarted = started));
-    if (owner === undefined) this.#results.lastFailures = [];
-    else this.#noteItemStart(owner);
-    this.#signals.noteStart(started, logged);
+    this.started.set(started.at, (this.lastStarted = started));
+    if (started.owner !== undefined) this.#noteItemStart(started.owner);
+    return true;
+  }
 
-    if (!this.#guard.accepts(started, placed, logged, subject)) return started;
+  /** Fails the run, and returns false, if the operation could be taken for another one or differs from its stored form. */
+  #isConsistent(started: StartedOperation, origin: Origin, logged: LoggedOperation | undefined, subject: unknown): boolean {
+    if (!this.guard.accepts(started, origin, logged)) return false;
+    if (started.isUncertain === true && !checkNamesakes(this, started, this.#open)) return false;
+    if (!this.#signals.noteStart(started)) return false;
+
     const difference = this.#options.replayCheck.check(started, logged, subject);
     if (difference !== null) {
       this.fail(difference, started);
-      return started;
+    } else if (logged !== undefined && logged.state !== 'void') {
+      const hasOtherTag = logged.tag !== undefined && logged.tag !== started.tag;
+      if (!started.wasStarted) this.stop(mismatchEnd(logged, `starts ${describeOperation(started)}`));
+      else if (hasOtherTag) this.stop(mismatchEnd(logged, 'starts it with another key or input'));
+    }
+    return this.#end === null;
+  }
+
+  /** Brings an operation into the state that the log has for it. */
+  #continue(started: StartedOperation, logged: LoggedOperation | undefined): void {
+    const isNew = logged === undefined || logged.state === 'void';
+    if (started.owner === undefined && !isNew) this.#results.lastFailures = [];
+    if (isNew) this.#expectsLateOperation = false;
+    if (logged !== undefined) this.#timers.extend('forEarlierResult');
+
+    if (!isNew) {
+      if (logged.state === 'dormant') this.#makeDormant(started);
+      else if (logged.state === 'abandoned') this.close(started, 'abandoned');
+      else if (logged.state === 'paused' || logged.state === 'due') this.#pause(started);
+    } else if (this.#afterFailure === null && (started.owner !== undefined || this.#results.lastFailures.length === 0)) {
+      this.begin(started);
+    } else {
+      if (this.#afterFailure === null) afterMicrotasks(this.#beginAfterFailure);
+      (this.#afterFailure ??= []).push(started);
+    }
+    if (logged !== undefined || this.#replay !== null || this.#returned !== null) this.scheduleTick();
+  }
+
+  /**
+   * A concurrency limiter starts its next task while a failure is on its way to ending the handler. That task does not begin, because
+   * the retry of the dead letter could then not run the failed step again without repeating it.
+   */
+  readonly #beginAfterFailure = (): void => {
+    const hasThrown = this.hasSettled && this.#returned === null;
+    const operations = this.#afterFailure?.filter(({ promise }) => !hasThrown || !usesOf(promise).isUsed) ?? [];
+    this.#afterFailure = null;
+    if (operations.length > 0 && this.#end === null) this.#results.lastFailures = [];
+    for (const started of operations) if (this.#end === null) this.begin(started);
+  };
+
+  #stopWithError(error: unknown): void {
+    this.#beginAfterFailure();
+    this.stop({ is: 'threw', error, failed: this.#results.lastFailures[0] });
+  }
+
+  /** Ends a run whose handler has returned, unless it has left work behind. */
+  readonly #finishUnawaited = (): void => {
+    if (this.#end !== null || this.#returned === null) return;
+    if (this.#replay !== null) return this.stop(this.#returned);
+
+    const unused = this.#unusedFailures.splice(0).filter(({ promise }) => !usesOf(promise)!.isUsed);
+    if (unused.length > 0) {
+      // The handler has never seen these failures, so nothing depends on them.
+      this.#results.lastFailures = unused.flatMap(({ entry }) => entry ?? []);
+      return this.#stopWithError(unused[0]!.error);
     }
 
-    if (logged !== undefined) this.#timers.extend('forEarlierResult');
-    if (logged === undefined || logged.state === 'void') {
-      this.begin(started);
-    } else if (logged.kind !== kind || logged.name !== name) {
-      this.#stop(mismatchEnd(logged, `starts ${describeOperation(started)}`));
-    } else if (logged.state === 'dormant') {
-      this.#makeDormant(started);
-    } else if (logged.state === 'abandoned') {
-      this.close(started, 'abandoned');
-    } else if (logged.state === 'paused' || logged.state === 'due') {
-      this.#pause(started);
-    }
-    if (logged !== undefined || isReplayed) this.scheduleTick();
-    return started;
+    this.#beginAfterFailure();
+    const isPending = this.#open.size > 0 || this.#items?.hasBusyItem === true;
+    if ((isPending && (this.#unawaited ??= new UnawaitedWork(this)).review()) || this.#watchedFailures > 0) return;
+    if (this.#checkAllStarted()) this.stop(this.#returned);
+  };
+
+  /** Call just before the promise of an operation or of a method of the context is rejected. */
+  noteRejection(promise: Promise<unknown>, error: unknown, entry?: EndedEntry): void {
+    const uses = usesOf(promise)!;
+    uses.settle('rejected');
+    // A failure must not end the process before the handler awaits it.
+    void observe(promise, undefined, ignore);
+    if (!uses.isUsed) this.#unusedFailures.push({ promise, error, entry });
+    if (this.#returned === null) return;
+
+    this.#watchedFailures += 1;
+    void catchUnhandledFailure(this).then(() => {
+      this.#watchedFailures -= 1;
+      this.scheduleTick();
+    });
+  }
+
+  /** Fails the message with an error that code which the handler has not awaited did not catch. */
+  failUnhandled(error: unknown): void {
+    if (this.#replay === null) this.#stopWithError(error);
+  }
+
+  /** The handler goes on although it is suspended, because it has waited for I/O outside steps. It has to run again. */
+  #wake(): void {
+    if (this.#end?.is !== 'suspended' || !this.#mayWake || !this.order.followsIo) return;
+    this.#mayWake = false;
+    this.#link.request({ do: 'wake' }, 0).catch(ignore); // the fleet has closed
   }
 
   #noteItemStart(item: MapItem): void {
@@ -360,7 +442,7 @@ export class Execution {
   }
 
   /** Leaves it to `ctx.race` to decide whether a wait has lost. */
-  stopInferring(started: StartedOperation): void {
+  leaveToRace(started: StartedOperation): void {
     this.#signals.remove(started);
   }
 
@@ -371,6 +453,15 @@ export class Execution {
     return this.send({ do: 'abandon', ...operationIdentity(started), ...(mayRepeat && { mayRepeat }) });
   }
 
+  /** Ends an operation that the handler has left behind, while other work goes on. */
+  cancel(started: StartedOperation): void {
+    if (started.state !== 'open' && started.state !== 'dormant') return;
+    if (hasEffect(started)) return void this.abandon(started, false);
+    // Its item stays open, because it does no I/O that the run would have to wait for.
+    if (started.owner !== undefined) this.items.countOpen(started.owner, 1);
+    this.close(started, 'abandoned');
+  }
+
   isAbandoned(at: number): boolean {
     return this.started.get(at)?.state === 'abandoned';
   }
@@ -379,17 +470,22 @@ export class Execution {
     const wasOpen = started.state === 'open' || started.state === 'dormant';
     started.state = state;
     if (!wasOpen) return;
-    this.#openCount -= 1;
+    this.#open.delete(started);
+    if (isUnordered(started)) this.#openUnordered -= 1;
     this.#awaited.delete(started);
     this.#paused.delete(started);
-    this.#guard.noteClosed(started);
     if (started.owner !== undefined) this.items.countOpen(started.owner, -1);
   }
 
-  /** Marks the operation that has just returned this promise as `isRequest`. */
-  markRequest(promise: Promise<unknown>): Promise<unknown> {
-    if (this.lastStarted?.promise === promise) this.lastStarted.isRequest = true;
-    return promise;
+  /** Like `hold`, for Skein's own I/O within the handler's code. See `ResultDelivery.extendTurn`. */
+  extendTurn<T>(work: Promise<T>): Promise<T> {
+    return this.hold(this.#results.extendTurn(work));
+  }
+
+  /** Resolves once the requests of the current turn are durable. Never resolves if they are lost, like a result. */
+  async whenStored(): Promise<void> {
+    await this.extendTurn(endOfMicrotasks().then(() => this.#lastRequest));
+    if (this.#end !== null) await new Promise(ignore);
   }
 
   /** Keeps the handler from being suspended, and a failed attempt from ending, until the promise has settled. */
@@ -414,18 +510,18 @@ export class Execution {
     };
 
     this.#pendingRequests += 1;
-    return unrecorded(() => this.#link.request(request, chars)).then(
+    return (this.#lastRequest = this.#link.request(request, chars).then(
       () => answered(true),
       (error: unknown) => {
         this.#endAsLost(error);
         return answered(false);
       },
-    );
+    ));
   }
 
   /** Ends the run with an error that the handler cannot catch, and that no further attempt would avoid. */
   readonly fail = (error: unknown, failed?: Operation): void => {
-    if (this.#signal.aborted) return this.#stop({ is: 'threw', error });
+    if (this.#signal.aborted) return this.stop({ is: 'threw', error });
     const end: RunEnd = {
       is: 'threw',
       error: asFinal(error as Error),
@@ -434,47 +530,40 @@ export class Execution {
     // The run may have just ended with a retryable error that is not reported yet. Replace that error, because a retry would
     // repeat a step that has already run.
     if (this.#finish !== null && this.#end?.is === 'threw') this.#end = end;
-    this.#stop(end);
+    this.stop(end);
   };
 
   /** Ends the run with an error that the handler cannot catch. Unlike `fail`, this allows another attempt. */
   failAttempt(error: Error): void {
-    this.#stop({ is: 'threw', error });
+    this.stop({ is: 'threw', error });
+  }
+
+  /** Whether an operation runs although the handler only catches up with its log. */
+  mayBeginInReplay(started: StartedOperation): boolean {
+    return started.at >= COMPENSATIONS || (started.isReadOnly === true && isUnordered(started) && !this.#options.isCheck);
   }
 
   /** Performs an operation that has no stored result. */
   begin(started: StartedOperation): void {
-    if (this.#replay !== null && started.at < COMPENSATIONS) return;
-    const { at, kind, inputs } = started;
-    if (started.state === 'abandoned' || !this.#guard.mayBegin(started)) return;
-
-    const isUnidentified = started.isUncertain && hasEffect(started);
-    // A signal wait first takes back matching signals from waits that lost a race. The handler may then have to run again from
-    // the top, and `restarts` says whether that happens before or after this wait has begun.
-    const restarts = kind === 'signal' ? this.#signals.reclaimSpares(started.name) : null;
+    if (started.state === 'abandoned' || (this.#replay !== null && !this.mayBeginInReplay(started))) return;
+    const { at, kind, name } = started;
     const logged = this.log.operations.get(at);
-    const loggedBefore = logged?.kind === kind && logged.name === started.name ? logged : undefined;
-    const begin = (): Promise<void> => started.begin(operationIdentity(started), loggedBefore);
+    const loggedBefore = logged?.kind === kind && logged.name === name ? logged : undefined;
 
-    started.inputs = undefined;
-    if (inputs !== undefined || (isUnidentified && loggedBefore === undefined)) {
-      // Store that the operation starts, with the hashes of its inputs, so that a replay can detect swapped branches.
-      const fields = { ...(inputs && { inputs }), ...(started.isParallel && { isParallel: true as const }) };
-      const announced = this.send({ do: 'announce', ...operationIdentity(started), ...fields });
-      this.hold(announced.then(() => (this.isOver || this.isAbandoned(at) ? undefined : begin()))).catch(this.fail);
-    } else if (restarts !== 'before') {
-      this.hold(begin()).catch(this.fail);
+    let ready: Promise<unknown> | undefined;
+    const isUncertain = started.isUncertain === true && hasEffect(started);
+    if (isUncertain && started.wasStarted) {
+      // An operation of the same name may still start, and this one could have taken its idempotency key.
+      ready = new Promise<void>((resolve) => void this.#options.pause(NAMESAKE_WAIT_MS, resolve));
+      started.wasStarted = false;
+    } else if (started.needsAnnouncing === true || (isUncertain && loggedBefore === undefined)) {
+      ready = this.send({ do: 'announce', ...operationIdentity(started) });
+      started.needsAnnouncing = false;
     }
-    if (restarts !== null) this.#restart(started);
-  }
 
-  /**
-   * Runs the handler again from the top, so that it no longer sees a signal that was taken back from one of its waits. `seen: -1`
-   * tells the actor to start that run at once.
-   */
-  #restart(wait: Operation): void {
-    this.isSpoiled = true;
-    this.#stop({ is: 'suspended', outcome: { waiting: [operationIdentity(wait)], seen: -1 } });
+    const begin = (): Promise<void> => started.begin(operationIdentity(started), loggedBefore);
+    const begun = ready?.then(() => (this.isOver || this.isAbandoned(at) ? undefined : begin())) ?? begin();
+    this.hold(begun).catch(this.fail);
   }
 
   #makeDormant(started: StartedOperation | undefined): void {
@@ -486,9 +575,9 @@ export class Execution {
 
   #pause(started: StartedOperation): void {
     if (started.state === 'abandoned') return;
-    if (this.#replay !== null && started.at < COMPENSATIONS) return;
+    if (this.#replay !== null && !this.mayBeginInReplay(started)) return;
     this.#paused.add(started);
-    if (started.kind === 'step') this.#awaited.add(started);
+    if (started.kind === 'step' && started.awaitedAt !== undefined) this.#awaited.add(started);
     this.scheduleTick();
   }
 
@@ -499,9 +588,9 @@ export class Execution {
     for (let at = this.order.next; at < this.log.extent && this.#end === null; at++) {
       const logged = this.log.operations.get(at);
       const isExpected = logged !== undefined && logged.state !== 'void' && !isUnordered(logged);
-      if (isExpected && !this.started.has(at)) this.#stop(mismatchEnd(logged, 'returns'));
+      if (isExpected && !this.started.has(at)) this.stop(mismatchEnd(logged, 'returns'));
     }
-    for (const logged of this.items.unclaimed) if (logged.state !== 'void') this.#stop(mismatchEnd(logged, 'returns'));
+    for (const logged of this.items.unclaimed) if (logged.state !== 'void') this.stop(mismatchEnd(logged, 'returns'));
     return this.#end === null;
   }
 
@@ -510,10 +599,9 @@ export class Execution {
    * concurrency slot until it does.
    */
   readonly #abort = (): void => {
-    this.#signals.graph.setRecording(false);
-    if (this.#openCount === 0 || this.#end !== null) return;
+    if (this.#open.size === 0 || this.#end !== null) return;
     this.#results.lastFailures = [];
-    this.#stop({ is: 'threw', error: this.#signal.reason });
+    this.stop({ is: 'threw', error: this.#signal.reason });
   };
 
   readonly #endAsLost = (error: unknown): void => {
@@ -521,17 +609,20 @@ export class Execution {
     this.#finishIfIdle();
   };
 
-  #stop(end: RunEnd): void {
+  stop(end: RunEnd): void {
     this.#end ??= end;
     this.#finishIfIdle();
   }
 
-  readonly #noteAwaited = (started: StartedOperation): void => {
-    if (started.state === 'ended') started.awaitedAt ??= this.deliveries;
-    if (started.state === 'ended' || started.state === 'abandoned' || this.#replay?.isOver === true) return;
-    if (this.#end !== null) return void (this.isSpoiled = true);
+  /** An operation blocks the handler only once it is awaited: a call may be started early, and other work done meanwhile. */
+  readonly noteAwaited = (started: StartedOperation): void => {
+    const isClosed = started.state === 'ended' || started.state === 'abandoned';
+    if (!isClosed && this.#end !== null) this.isSpoiled = true;
     started.awaitedAt ??= this.deliveries;
-    if (started.state === 'dormant') return;
+    if (isClosed || this.#end !== null || this.#replay?.isOver === true) return;
+
+    if (started.state === 'dormant') return this.#signals.review(started);
+    if (started.kind === 'step' && !this.#paused.has(started)) return;
     this.#awaited.add(started);
     this.scheduleTick();
   };
@@ -542,15 +633,14 @@ export class Execution {
   #finishIfIdle(): void {
     const end = this.#end;
     const finish = this.#finish;
-    if (end === null) return this.#awaited.size > 0 || this.#replay !== null ? this.scheduleTick() : undefined;
+    const hasToReview = this.#awaited.size > 0 || this.#replay !== null || this.#returned !== null;
+    if (end === null) return hasToReview ? this.scheduleTick() : undefined;
     // Wait for steps that run in parallel with a failure, so that they are stored and the next attempt does not repeat them.
     const hasUnfinishedWork = this.#pendingRequests > 0 || (end.is !== 'returned' && this.#busyCount > 0);
     if (finish === null || hasUnfinishedWork) return;
     if (end.is === 'threw' && reportFailures(this, this.#results.lastFailures.splice(0))) return;
 
     this.#finish = null;
-    this.isSpoiled ||= this.#signals.needsReplay;
-    this.#signals.graph.setRecording(false);
     this.#timers.clear();
     this.#signal.removeEventListener('abort', this.#abort);
     finish(end);
@@ -559,7 +649,7 @@ export class Execution {
   scheduleTick(): void {
     if (this.#isTickPending) return;
     this.#isTickPending = true;
-    unrecorded(() => this.#link.defer(this.#tick));
+    this.#link.defer(this.#tick);
   }
 
   /**
@@ -568,12 +658,10 @@ export class Execution {
    */
   readonly #tick = (): void => {
     this.#isTickPending = false;
-    const supersededWait = this.#end === null ? this.#signals.endTrial() : null;
-    if (supersededWait !== null) this.#restart(supersededWait);
+    if (this.#replay === null) this.#finishUnawaited();
 
     if (this.#results.deliverNext() || this.#end !== null) return;
     if (this.#replay?.isOver === false) return this.#checkReplay();
-    if (!this.#guard.beginDelayed()) return;
 
     for (const started of this.#replay === null ? this.#signals.wake() : []) {
       this.#awaited.add(started);
@@ -587,20 +675,31 @@ export class Execution {
       this.begin(started);
     }
 
-    if (!this.#options.canSuspend || this.#awaited.size === 0) return;
-    const isBusy = this.#busyCount + this.#pendingRequests > 0 || this.#guard.hasDelayed;
-    if (isBusy) return;
-    if (this.items.hasBusyItem && this.#timers.isStillWaiting('forItem')) return;
-
-    const waiting: Operation[] = [];
-    for (const { at, kind, name } of this.#awaited) if (waiting.push({ at, kind, name }) === AUDITED_WAITS_MAX) break;
-    this.#stop({ is: 'suspended', outcome: { waiting, seen: this.log.length } });
+    if (this.#options.canSuspend && this.#busyCount + this.#pendingRequests + this.#watchedFailures === 0) this.#suspendIfWaiting();
   };
 
-  /** Ends a `replay` once the handler has received all stored results and waits for something new. */
+  #suspendIfWaiting(): void {
+    const waiting: Operation[] = [];
+    for (const started of this.#awaited) {
+      const { at, kind, name, promise, wrapper = promise } = started;
+      if (this.#returned === null && usesOf(wrapper)!.isLost) this.#awaited.delete(started);
+      else if (waiting.push({ at, kind, name }) === AUDITED_WAITS_MAX) break;
+    }
+
+    if (waiting.length === 0 || (this.items.hasBusyItem && this.#timers.isStillWaiting('forItem'))) return;
+    if (this.#expectsLateOperation && this.#timers.isStillWaiting('forLateOperation')) return;
+    // If that operation has not come, it was a response to the suspension itself.
+    this.#mayWake = !this.#expectsLateOperation;
+    this.#expectsLateOperation = false;
+    this.stop({ is: 'suspended', outcome: { waiting, seen: this.log.length } });
+  }
+
+  /** Ends a `replay` once the handler has received all stored results, and has returned or waits for something new. */
   #checkReplay(): void {
+    const replay = this.#replay!;
+    if (this.#returned !== null) return this.#checkAllStarted() ? replay.end(this.#returned) : undefined;
     if (!this.#results.isCaughtUp) return;
-    this.#replay!.onCaughtUp();
-    if (this.#openCount > 0 && this.#busyCount === 0) this.#replay!.done();
+    replay.onCaughtUp();
+    if (this.#open.size > 0 && this.#busyCount === 0) replay.end(null);
   }
 }

@@ -1,24 +1,26 @@
 /** The timers with which a run waits for parallel branches that it cannot see, because they do I/O outside steps. */
-import type { Pause } from './execution-types.ts';
+import type { ExecutionOptions } from './execution-types.ts';
+import { NAMESAKE_WAIT_MS } from './namesakes.ts';
+
+const ITEM_WAIT_MS = 5_000;
+const IO_WAIT_MS_MAX = 600_000;
 
 /**
- * How long a stored result is held back while other branches of the handler may still be in I/O outside steps.
- * - `forEarlierResult`: an earlier result in the log belongs to an operation that the handler has not started yet.
- * - `forNamesake`: a second operation with the same name may still start, and the result could belong to either.
- * - `forItem`: an item of `ctx.map` has no open operation. This delays the suspension of the run instead of a result.
+ * - `forEarlierResult`: a stored result waits, because an earlier one belongs to an operation that has not started yet.
+ * - `forNamesake`: a stored result waits, because it could belong to a second operation with the same name.
+ * - `forItem`: the run is not suspended, because an item of `ctx.map` has no open operation.
+ * - `forLateOperation`: the run is not suspended, because the last run went on after its suspension.
  */
-export const HOLD_BACK_MS = { forEarlierResult: 5_000, forNamesake: 1_000, forItem: 5_000 } as const;
-
-type Reason = keyof typeof HOLD_BACK_MS;
+type Reason = 'forEarlierResult' | 'forNamesake' | 'forItem' | 'forLateOperation';
 
 export class HoldBackTimers {
-  readonly #pause: Pause;
+  readonly #options: ExecutionOptions;
   readonly #onExpired: () => void;
   /** For each reason: a function that cancels its timer, or null once the timer has expired. */
   readonly #timers = new Map<Reason, (() => void) | null>();
 
-  constructor(pause: Pause, onExpired: () => void) {
-    this.#pause = pause;
+  constructor(options: ExecutionOptions, onExpired: () => void) {
+    this.#options = options;
     this.#onExpired = onExpired;
   }
 
@@ -28,7 +30,7 @@ export class HoldBackTimers {
       this.#timers.set(reason, null);
       this.#onExpired();
     };
-    if (!this.#timers.has(reason)) this.#timers.set(reason, this.#pause(HOLD_BACK_MS[reason], giveUp));
+    if (!this.#timers.has(reason)) this.#timers.set(reason, this.#options.pause(this.#waitMs(reason), giveUp));
     return this.#timers.get(reason) !== null;
   }
 
@@ -46,5 +48,11 @@ export class HoldBackTimers {
   clear(): void {
     for (const cancel of this.#timers.values()) cancel?.();
     this.#timers.clear();
+  }
+
+  /** I/O outside steps may take as long as the handler's time limit. */
+  #waitMs(reason: Reason): number {
+    if (reason === 'forNamesake') return NAMESAKE_WAIT_MS;
+    return reason === 'forItem' ? ITEM_WAIT_MS : Math.min(this.#options.timeoutMs, IO_WAIT_MS_MAX);
   }
 }

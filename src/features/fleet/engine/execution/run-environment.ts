@@ -22,10 +22,10 @@ export class RunEnvironment {
   readonly blobs: Blobs;
   readonly #timeoutMs: number;
   /**
-   * The `timeoutMs` of each running step that has one, and the length of each `pause`. The handler's time limit is extended by
-   * the largest.
+   * How many running steps have each time limit, and how many pauses each length. The handler's time limit is extended by the
+   * largest.
    */
-  readonly #extensions: number[] = [];
+  readonly #extensions = new Map<number, number>();
 
   constructor({ timeoutMs }: FlowAgent, io: RunIo, flow: FlowServices | undefined) {
     const blobs = flow?.blobs ?? io.blobs ?? offlineBlobs(undefined);
@@ -52,29 +52,35 @@ export class RunEnvironment {
 
   /** Restarts the handler's time limit. */
   renew(): void {
-    this.io.renew?.(this.#timeoutMs + Math.max(0, ...this.#extensions));
+    this.io.renew?.(this.#timeoutMs + Math.max(0, ...this.#extensions.keys()));
   }
 
   /** Lengthens the handler's time limit until the returned function is called. */
   extend(ms: number): () => void {
-    this.#extensions.push(ms);
-    this.renew();
-    return () => {
-      this.#extensions.splice(this.#extensions.indexOf(ms), 1);
+    const count = (change: number): void => {
+      const total = (this.#extensions.get(ms) ?? 0) + change;
+      if (total > 0) this.#extensions.set(ms, total);
+      else this.#extensions.delete(ms);
       this.renew();
     };
+    count(1);
+    return () => count(-1);
   }
 
   /** A timer during which the handler's time limit does not run. Returns a function that cancels it. */
   pause(ms: number, callback: () => void): () => void {
-    const restore = this.extend(ms);
+    let restore: (() => void) | null = this.extend(ms);
+    const end = (): void => {
+      restore?.();
+      restore = null;
+    };
     const cancel = this.after(ms, () => {
-      restore();
+      end();
       callback();
     });
     return () => {
       cancel();
-      restore();
+      end();
     };
   }
 

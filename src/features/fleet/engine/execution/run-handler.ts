@@ -26,7 +26,7 @@ import {
 import { aContract, type Contract } from '../../../../core/protocol/index.ts';
 import { ActivityError, InterruptedError } from '../../../../runtime/embedded/activity.ts';
 import { CALLBACK_STEP, parseCallbackToken } from '../client/callbacks.ts';
-import { findRethrown, type RethrownFailure } from './caught-failures.ts';
+import { findRethrown, type RethrownFailure } from './failed-operations.ts';
 import type { AgentContext, AgentRuntime, Callback, SignalOptions } from '../definition/context.ts';
 import {
   type AgentPayload,
@@ -45,7 +45,7 @@ import type { Pause } from './execution-types.ts';
 import type { RunEnd, StepLink } from './execution-types.ts';
 import { Execution } from './execution.ts';
 import { asFinal, isFinal, showsOutage, storedError } from '../failures.ts';
-import { currentBranch } from '../inference.ts';
+import { currentBranch } from './call-sites.ts';
 import { bindToItem, type MapItem, placeInTool } from '../operations/map-items.ts';
 import { MessageOperations } from '../operations/message-operations.ts';
 import type { Meter } from '../operations/meter.ts';
@@ -79,7 +79,6 @@ import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
 import { describeLeftovers, guardMethod } from './unawaited.ts';
 import { hasThreads } from '../core/threads.ts';
 import { CausedWork, type WorkContract, workKey } from './work-ids.ts';
-import { hasPositionalSteps } from '../../../../migrations/features/fleet/engine/positional-steps.ts';
 
 /** How many step names of a run are listed in the ledger. */
 const AUDITED_STEPS_MAX = 100;
@@ -126,7 +125,8 @@ export function createAgentRuntime(
 }
 
 /**
- * Converts what a run threw into an `ActivityError`. If a step has used up its own attempts, the handler is not retried either.
+ * Converts what a run threw into an `ActivityError`. A handler that passes on the final error of a step is not retried, because it
+ * would only get that error again.
  */
 function toActivityError({ error, failed, isMismatch }: Extract<RunEnd, { is: 'threw' }>, rethrown?: RethrownFailure): unknown {
   try {
@@ -137,15 +137,17 @@ function toActivityError({ error, failed, isMismatch }: Extract<RunEnd, { is: 't
 
   const stored = storedError(error);
   const retryAfterMs = stored.retryAfterMs ?? failed?.error?.retryAfterMs;
+  const { entry, ...origin } = rethrown ?? {};
+  const isExhausted = entry?.error?.isExhausted === true;
   const failure: Failure = {
     error: errorInfo(stored),
     ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
-    ...(failed === undefined ? rethrown : { step: failed.name }),
+    ...(failed === undefined ? origin : { step: failed.name }),
     ...(isMismatch === undefined ? {} : { isMismatch }),
-    ...(failed?.error?.isExhausted === true && !isFinal(error) && { isExhausted: true }),
+    ...(isExhausted && entry.error.isFinal !== true && !isFinal(error) && { isExhausted: true }),
     ...((failed !== undefined || rethrown === undefined) && showsOutage(error) && { isOutage: true }),
   };
-  const retryable = !isFinal(error) && failed?.error?.isExhausted !== true;
+  const retryable = !isFinal(error) && !isExhausted;
   return new ActivityError(errorMessage(error), { retryable, cause: error, data: failure as unknown as Json });
 }
 
@@ -205,7 +207,9 @@ class HandlerRun implements SuspendedRun {
     const execution: Execution = new Execution(this.#link, io.signal, {
       handler: agent.handler,
       canSuspend,
-      isNamed: !hasPositionalSteps(payload),
+      timeoutMs: agent.plan.timeoutMs,
+      isWoken: payload.isWoken === true,
+      isCheck: io.isCheck === true,
       idempotencyKey,
       pause,
       replayCheck: this.#replayCheck,
@@ -219,7 +223,7 @@ class HandlerRun implements SuspendedRun {
     this.#spending = new RunSpending(execution, environment, () => this.#payload);
     observeSdks();
     this.#operations = new Operations(
-      { execution, publisher, spending: this.#spending, environment, payload, idempotencyKey, retry: agent.plan.retry },
+      { execution, publisher, spending: this.#spending, environment, payload, idempotencyKey, agent: agent.plan },
       this.#causedWork,
     );
   }
@@ -271,7 +275,7 @@ class HandlerRun implements SuspendedRun {
   resume(payload: AgentPayload, io: RunIo, flow: FlowServices): Promise<RunOutcome> | undefined {
     const { attempt, edition, run = 0 } = this.#payload;
     const isNext = payload.run === run + 1 && payload.attempt === attempt && payload.edition === edition;
-    if (!isNext || payload.compensating === true || !this.#canContinue) return undefined;
+    if (!isNext || payload.compensating === true || payload.isWoken === true || !this.#canContinue) return undefined;
     this.#payload = payload;
     this.#environment = new RunEnvironment(this.#agent.plan, io, flow);
     this.#link = flow.link;
@@ -287,6 +291,8 @@ class HandlerRun implements SuspendedRun {
   async #finish(end: RunEnd): Promise<RunOutcome> {
     const environment = this.#environment;
     const { flow, io, signal } = environment;
+    // What the handler does in response to its abort signal is no reason to wake it.
+    if (end.is === 'suspended') this.#execution.order.beginTurn();
     if (!this.#execution.hasSettled || this.#operations.steps.running > 0) signal.abandon();
     this.#endedEnvironment = environment;
     if (this.#cleanup !== null) await this.#cleanup.finish();
@@ -297,7 +303,9 @@ class HandlerRun implements SuspendedRun {
     if (end.is === 'lost') throwInterrupted(end.error);
     if (end.is === 'suspended') {
       if (flow === undefined) throw new Error(`the handler waits for a ${end.outcome.waiting[0]!.kind} that never ended`);
-      if (this.#canContinue && this.#execution.log.length >= KEEP_IN_MEMORY_ENTRIES_MIN) flow.keep(this);
+      // Between the attempts of a step it stays too, so that the code around the step runs once, with its `finally` blocks.
+      const isWorthKeeping = this.#execution.hasPaused || this.#execution.log.length >= KEEP_IN_MEMORY_ENTRIES_MIN;
+      if (this.#canContinue && isWorthKeeping) flow.keep(this);
       return { ...end.outcome, ...this.#spending.progress };
     }
     if (this.#payload.compensating === true || io.isCheck === true) return { said: [], steps: this.#stepNames(COMPENSATIONS) };
@@ -406,9 +414,7 @@ class HandlerRun implements SuspendedRun {
         this.#cleanup.add(cleanup, this.#endedEnvironment === this.#environment);
       },
       patched: (name) => operations.patched(name, isReplay && io.isCheck !== true),
-      // Use `bind` instead of an arrow function. `captured-values.ts` inspects the values that a step's function captures, and
-      // cannot see the `this` of an arrow function.
-      currentTime: () => step('current time', this.#now.bind(this)),
+      currentTime: () => step('current time', () => this.#environment.now(), { identify: () => '', isReadOnly: true }),
       sleep: (duration) => operations.sleep(duration),
       waitForSignal: (name: Contract | string, options?: object) => operations.waitForSignal(name, options),
       call: (contract, value) => operations.call(contract, value),
@@ -419,7 +425,7 @@ class HandlerRun implements SuspendedRun {
       sendSignal: (id: string, name: Contract | string, value?: unknown) => messages().sendSignal(id, name, value),
       result: (id) => messages().result(id),
       cancel: (id) => messages().cancel(id),
-      callback: (options) => guardMethod(this.#execution, 'callback', this.#callback(step, options)),
+      callback: (options) => guardMethod(this.#execution, this.#callback(step, options)),
       authorize: (tool, input, options) =>
         flow?.isFleet === false ? needsFleet('authorize', 'policy') : operations.authorize(this.#plan.name, tool, input, options),
       write: (chunk) => this.#publisher.write(operations.steps.scope?.output, chunk),
@@ -437,7 +443,10 @@ class HandlerRun implements SuspendedRun {
       flag: (flag) => (dry === true && typeof flag === 'object' ? Promise.resolve(flag.default) : needsFleet('flag', 'flags')),
       random: () => Number.parseInt(this.#nextRandomHex().slice(0, 13), 16) / 2 ** 52,
       uuid: () => formatUuid(this.#nextRandomHex()),
-      busy: (promise) => this.#execution.hold(promise),
+      busy: (promise) => {
+        this.#execution.guard.isIoDeclared = true;
+        return this.#execution.hold(promise);
+      },
       message: { ...message, data, approvals: [...message.approvals] },
       now,
       attempt,
@@ -477,8 +486,10 @@ class HandlerRun implements SuspendedRun {
   }
 
   async #callback(step: AgentContext['step'], options: SignalOptions | undefined): Promise<Callback> {
-    const token = this.#payload.message.id + (await step(CALLBACK_STEP, this.#newSecret.bind(this)));
+    const token = this.#payload.message.id + (await step(CALLBACK_STEP, () => this.#newSecret()));
     const result = this.#operations.waitForSignal(parseCallbackToken(token)!.signal, options);
+    // A service that has the token must find the wait, also after a crash.
+    await this.#execution.whenStored();
     return Object.defineProperty({ token, result } as Callback, 'url', {
       configurable: true,
       get: () => needsFleet('callback().url', 'HTTP API'),
@@ -488,10 +499,6 @@ class HandlerRun implements SuspendedRun {
   /** The secret of a callback token. It is deterministic in a simulation, which has to be reproducible. */
   #newSecret(): string {
     return this.#environment.flow?.isSimulated === false ? randomBytes(32).toString('hex') : this.#nextRandomHex();
-  }
-
-  #now(): number {
-    return this.#environment.now();
   }
 
   #emit(contract: WorkContract, data: unknown, options: EmitOptions | undefined): void {

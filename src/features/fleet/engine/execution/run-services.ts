@@ -8,6 +8,7 @@ import type { Blobs } from '../../../../runtime/embedded/index.ts';
 import type { AgentRuntime } from '../definition/context.ts';
 import type { AgentPayload, FlowAgent, Reservation, RunOutcome, Spend, StatePart } from '../core/index.ts';
 import type { ReservationState } from '../core/limits/accounting.ts';
+import type { RunningSteps } from '../operations/running-steps.ts';
 import type { StepLink } from './execution-types.ts';
 import type { WriterSource } from '../streams/publisher.ts';
 import type { TransactionOwner } from '../transactions/transaction-table.ts';
@@ -74,6 +75,7 @@ export interface FlowServices {
    * again instead of repeating the step. Null stands for `undefined`.
    */
   readonly unstored: Pick<HighChurnMap<string, string | null>, 'get' | 'set' | 'delete'>;
+  readonly runningSteps: RunningSteps;
   /** The handler as the last run left it, if it has stayed in memory. */
   readonly suspended: SuspendedRun | undefined;
   /** Keeps a suspended handler in memory, so that its next run needs no replay. */

@@ -4,38 +4,31 @@ import { COMPENSATIONS, type LoggedOperation, type Operation, RACES } from '../c
 import type { RunEnd, StartedOperation } from './execution-types.ts';
 import { asFinal } from '../failures.ts';
 import type { MapItem } from '../operations/map-items.ts';
-import type { PlacedOperation } from './operation-order.ts';
-import { StepPromise } from './unawaited.ts';
-import { WaitPromise } from '../operations/wait-promise.ts';
+import { OperationPromise, usesOf } from './operation-promise.ts';
 
 export type OperationRequest = Pick<StartedOperation, 'kind' | 'name' | 'begin' | 'decode'>;
 
-const ignore = (): void => {};
-
-/** `logged` is what the step log has at its position. `noteAwaited` is called when the handler awaits anything but a step. */
+/** `logged` is what the step log has at its position. `noteAwaited` is called whenever the handler subscribes to it. */
 export function createOperation(
   { kind, name, begin, decode }: OperationRequest,
-  placed: PlacedOperation,
+  placed: Operation,
   logged: LoggedOperation | undefined,
   owner: MapItem | undefined,
   turn: number,
   noteAwaited: (started: StartedOperation) => void,
 ): StartedOperation {
-  const { at, isUncertain } = placed;
   let resolve: StartedOperation['resolve'] | undefined;
   let reject: StartedOperation['resolve'] | undefined;
-  const promise = new (kind === 'step' ? StepPromise : WaitPromise)((...settlers) => void ([resolve, reject] = settlers));
-  promise.catch(ignore); // an operation that the handler never awaits must not end the process
-  promise.isUsed = false;
+  const promise = new OperationPromise((...settlers) => void ([resolve, reject] = settlers));
 
   const started: StartedOperation = {
-    at,
+    at: placed.at,
     kind,
     name,
     ...(placed.branch === undefined ? null : { branch: placed.branch }),
     ...(placed.item === undefined ? null : { item: placed.item }),
+    ...(placed.tag === undefined ? null : { tag: placed.tag }),
     owner,
-    isUncertain,
     isStored: logged?.state === 'ended',
     wasStarted: logged?.kind === kind && logged.name === name,
     turn,
@@ -49,16 +42,16 @@ export function createOperation(
 
   // Do not assign the arrow function directly to the property. V8 would then allocate it in the old generation of the heap,
   // where it would keep the whole run alive.
-  const onAwait = (): void => noteAwaited(started);
-  if (promise instanceof WaitPromise) promise.onAwait = onAwait;
+  const onUse = (): void => noteAwaited(started);
+  usesOf(promise).onUse = onUse;
   return started;
 }
 
-export function hasEffect({ kind }: Operation): boolean {
+export function hasEffect({ kind }: Pick<Operation, 'kind'>): boolean {
   return kind === 'step' || kind === 'call' || kind === 'callAll';
 }
 
-export function describeOperation({ kind, name }: Operation): string {
+export function describeOperation({ kind, name }: Pick<Operation, 'kind' | 'name'>): string {
   return kind === 'sleep' || kind === 'map'
     ? `a ${kind}`
     : `${kind === 'signal' ? 'waitForSignal' : kind} ${JSON.stringify(name)}`;

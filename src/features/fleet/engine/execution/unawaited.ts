@@ -1,114 +1,103 @@
 /**
- * Finds what a handler has left behind when it returns: steps that it did not wait for, and signals that it did not read.
- * An operation that has lost a race is abandoned on purpose, so doubtful cases are not reported.
+ * Finishes what a handler has left behind when it returns. The message completes only after its open steps and calls, and those that
+ * they lead to, and fails with one whose error nothing has handled. The losers of races, sleeps and signal waits are cancelled.
  */
-import { COMPENSATIONS, type Leftovers, listNames, type StepLog } from '../core/index.ts';
+import { type Leftovers, listNames } from '../core/index.ts';
 import type { StartedOperation } from './execution-types.ts';
-import { unrecorded } from '../inference.ts';
-import { WaitPromise } from '../operations/wait-promise.ts';
+import type { Execution } from './execution.ts';
+import { findRethrown } from './failed-operations.ts';
+import { offerToRaces, track, usesOf } from './operation-promise.ts';
 
 /** How many open signal waits the actor checks. An outcome has to stay small, and a new wait takes precedence over older ones. */
 const WAITS_MAX = 256;
 
-interface Run {
-  readonly log: StepLog;
-  readonly started: ReadonlyMap<number, StartedOperation>;
-  readonly abandoned: readonly StartedOperation[];
-  failedMethods: { readonly name: string; readonly promise: Promise<unknown> }[] | undefined;
-}
+export class UnawaitedWork {
+  readonly #execution: Execution;
+  readonly #pending = new Set<StartedOperation>();
+  readonly #unwanted: StartedOperation[] = [];
+  #reviewed = 0;
 
-/**
- * The promise of a step, which notes how it is used. It does so with getters that return the native members, because an
- * overridden `then` would add microtasks and stack frames, and so could reorder the operations of a replay.
- */
-export class StepPromise<T> extends Promise<T> {
-  /** Whether anything has subscribed to it. `await` and `then` both read `constructor`. */
-  isUsed = false;
-  /** The subscriptions through `then`, which is how a race subscribes. `catch` and `finally` call `then`, and do not count. */
-  chains = 0;
+  constructor(execution: Execution) {
+    this.#execution = execution;
+  }
 
-  static {
-    const observe = (
-      name: 'constructor' | 'then' | 'catch' | 'finally',
-      note: (promise: StepPromise<unknown>) => unknown,
-    ): void =>
-      void Object.defineProperty(StepPromise.prototype, name, {
-        get(this: StepPromise<unknown>): unknown {
-          note(this);
-          return Reflect.get(Promise.prototype, name);
-        },
-        set(this: object, value: unknown): void {
-          Object.defineProperty(this, name, { value, writable: true, configurable: true });
-        },
-      });
-    observe('constructor', (promise) => (promise.isUsed = true));
-    observe('then', (promise) => (promise.chains += 1));
-    for (const name of ['catch', 'finally'] as const) observe(name, (promise) => (promise.chains -= 1));
+  /** Call after the handler's return and after each later turn. Returns whether the message has to wait for anything. */
+  review(): boolean {
+    const execution = this.#execution;
+    for (const operation of execution.created.slice(this.#reviewed)) {
+      if (operation.state === 'ended' || operation.state === 'abandoned') continue;
+      if (execution.isRelayed || isUnwanted(operation)) {
+        this.#unwanted.push(operation);
+      } else {
+        this.#pending.add(operation);
+        if (operation.kind !== 'race') execution.noteAwaited(operation);
+      }
+    }
+    this.#reviewed = execution.created.length;
+
+    // The completion of the message cancels everything, so nothing needs to be stored unless the message goes on.
+    if (!this.#hasPending) return false;
+    for (const operation of this.#unwanted.splice(0)) execution.cancel(operation);
+    return true;
+  }
+
+  get #hasPending(): boolean {
+    for (const operation of this.#pending) {
+      if (operation.state !== 'open') this.#pending.delete(operation);
+      else if (operation.kind !== 'race' || operation.isDeciding === true) return true;
+    }
+    return this.#execution.created.length > 0 && this.#execution.items.hasBusyItem;
   }
 }
 
-/**
- * Keeps the failure of an async method of the context from ending the process before the handler awaits it. The guard is added only
- * on failure, because a second subscriber would cut the asynchronous stack that identifies the method's branch.
- */
-export function guardMethod<T>(execution: Run, name: string, promise: Promise<T>): Promise<T> {
-  if (promise instanceof WaitPromise) return promise;
-  const subscribe = (resolve: (value: T) => void, reject: (error: unknown) => void): void =>
-    void promise.then(resolve, (error: unknown) => {
-      const wasUsed = guarded.isUsed;
-      guarded.catch(() => {});
-      guarded.isUsed = wasUsed;
-      if (!wasUsed) (execution.failedMethods ??= []).push({ name, promise: guarded });
-      reject(error);
-    });
-  const guarded = unrecorded(() => new StepPromise(subscribe));
+/** Gives the result of an async method of the context the behaviour of an operation's promise. */
+export function guardMethod<T>(execution: Execution, promise: Promise<T>): Promise<T> {
+  if (usesOf(promise) !== undefined) return promise;
+  const guarded = track(promise, (error) => execution.noteRejection(guarded, error));
   return guarded;
 }
 
+/** The runs that have just given a failure to code that their handler did not await. */
+const watching = new Set<Execution>();
+
 /**
- * Returns the operations that the handler has abandoned. Call it at the moment of the return. `turn` identifies the current
- * stretch of handler code: nothing can have won a race against a step that was started within it.
+ * Such a failure may reject an async function that nothing awaits, for which Node would end the process. Until the returned promise
+ * resolves, it fails the message instead.
  */
-export function findAbandoned(started: Iterable<StartedOperation>, log: StepLog, turn: number): StartedOperation[] {
-  const abandoned: StartedOperation[] = [];
-  for (const operation of started) {
-    const { promise, state, kind, at } = operation;
-    const isStepOrRequest = kind === 'step' || operation.isRequest === true;
-    if (at >= COMPENSATIONS || operation.isRaced === true || !isStepOrRequest) continue;
-    const hasNoRival = promise instanceof StepPromise && promise.chains === 0 && operation.turn === turn;
-    const hasFailed = log.operations.get(at)?.endedWith === 'error';
-    if (state === 'ended' ? !isUsed(promise) && hasFailed : !isUsed(promise) || hasNoRival) abandoned.push(operation);
-  }
-  return abandoned;
+export async function catchUnhandledFailure(execution: Execution): Promise<void> {
+  if (watching.has(execution)) return;
+  if (watching.size === 0) process.on('unhandledRejection', onUnhandledRejection);
+  watching.add(execution);
+
+  await new Promise((resolve) => void setImmediate(resolve));
+  watching.delete(execution);
+  if (watching.size === 0) process.off('unhandledRejection', onUnhandledRejection);
 }
 
-/**
- * Describes the leftovers of a run for the flow actor, or returns undefined if there are none. Call it once the run's requests
- * have been answered. An operation that is only a request to the actor, such as `ctx.start`, has then taken effect.
- */
-export function describeLeftovers({ abandoned, failedMethods = [], started, log }: Run): Leftovers | undefined {
-  const unawaited = abandoned.flatMap(({ at, name, isRequest }) => {
-    const logged = log.operations.get(at);
-    return isRequest === true && logged?.state === 'ended' && logged.endedWith !== 'error' ? [] : [name];
-  });
-  for (const { name, promise } of failedMethods) if (!isUsed(promise)) unawaited.push(`ctx.${name}`);
-
+/** Describes the signals that a run has not read, for the flow actor. Returns undefined if there can be none. */
+export function describeLeftovers({ started, log }: Execution): Leftovers | undefined {
   const unread: string[] = [];
   const waits: Leftovers['waits'][number][] = [];
   for (const { at, kind, name, state, promise } of started.values()) {
-    if (kind !== 'signal' || state === 'dormant' || state === 'abandoned') continue;
-    const wasRead = state === 'ended' && isUsed(promise);
-    if (wasRead) continue;
+    if (kind !== 'signal' || (state === 'ended' && usesOf(promise).isUsed)) continue;
 
     const logged = log.operations.get(at);
     if (logged?.state === 'ended' && logged.endedWith === 'value') unread.push(name);
     else if (logged?.state === 'begun') waits.push({ at, name, until: logged.until ?? null });
   }
 
-  if (unawaited.length + unread.length + waits.length === 0) return undefined;
-  return { unawaited: listNames(unawaited), unread: listNames(unread), waits: waits.slice(-WAITS_MAX) };
+  return unread.length + waits.length === 0 ? undefined : { unread: listNames(unread), waits: waits.slice(-WAITS_MAX) };
 }
 
-function isUsed(promise: Promise<unknown>): boolean {
-  return (promise instanceof StepPromise || promise instanceof WaitPromise) && promise.isUsed;
+function isUnwanted({ kind, promise, wrapper = promise }: StartedOperation): boolean {
+  if (kind === 'sleep' || kind === 'signal') return true;
+  const uses = usesOf(wrapper)!;
+  const { races } = uses;
+  return uses.hasLostRace || (races !== null && !offerToRaces(races, wrapper));
+}
+
+function onUnhandledRejection(reason: unknown): void {
+  const execution = [...watching].find(({ log }) => findRethrown(reason, log) !== undefined);
+  if (execution !== undefined) execution.failUnhandled(reason);
+  else if (process.listenerCount('unhandledRejection') === 1) throw reason; // as Node does without a listener
 }

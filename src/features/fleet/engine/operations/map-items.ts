@@ -21,7 +21,7 @@ import {
   type StepLog,
 } from '../core/index.ts';
 import { asFinal } from '../failures.ts';
-import { OperationOrder, type PlacedOperation } from '../execution/operation-order.ts';
+import { OperationOrder } from '../execution/operation-order.ts';
 
 const HASH_CHARS = 20;
 
@@ -152,8 +152,8 @@ export class MapItems {
   }
 
   /** Assigns a position to the next operation of an item. */
-  place(item: MapItem, kind: OperationKind, name: string): PlacedOperation {
-    const placed = item.order.place(kind, name, null);
+  place(item: MapItem, kind: OperationKind, name: string, tag?: string, readHash?: string): Operation {
+    const placed = item.order.place(kind, name, null, tag, readHash);
     const logged = this.#logs.get(item.path)?.operations.get(placed.at);
     const at = logged?.at ?? this.#next++;
     if (logged !== undefined) this.unclaimed.delete(logged);

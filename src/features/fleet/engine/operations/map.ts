@@ -11,7 +11,9 @@ import { type EndedEntry, operationIdentity, pathOfMap } from '../core/index.ts'
 import type { Execution } from '../execution/execution.ts';
 import { asFinal } from '../failures.ts';
 import { itemPath, type MapItem, runInItem } from './map-items.ts';
-import { unrecorded } from '../inference.ts';
+import { skeinPartRoot } from '../execution/call-sites.ts';
+import { observe } from '../execution/operation-promise.ts';
+import { guardMethod } from '../execution/unawaited.ts';
 import { aLimit } from '../definition/retry-options.ts';
 
 type ItemFunction = (value: unknown, item: MapItem) => unknown;
@@ -49,22 +51,24 @@ export function startMap(
   const parent = items.current;
   const digest = sha256Hex(JSON.stringify(keys)).slice(0, 16);
 
-  return unrecorded(() => {
     const marker = execution.start(
       'map',
       '',
       async (operation) => void execution.send({ do: 'store', ...operation, value: [items.countMap(operation), digest] }),
       ({ value }) => value,
-      undefined,
-      null,
+      { branch: null },
     );
     const mapPath = pathOfMap(execution.created.at(-1)!);
 
-    const results = marker.then(async (stored) => {
+    const results = observe(marker, async (stored) => {
       const [number, storedDigest] = stored as [number, string];
       const entries = keys.map((key, index) => ({ index, key, path: itemPath(mapPath, key) }));
       const { queue, resumed } = planOrder(execution, entries, items.storedItems(mapPath), storedDigest === digest);
 
+      const start = (index: number, item: MapItem): unknown => {
+        execution.guard.noteCaller();
+        return run(values[index], item);
+      };
       const collected = Array.from<unknown>({ length: values.length });
       const failures: ItemFailure[] = [];
       let next = 0;
@@ -74,7 +78,7 @@ export function startMap(
           const item = items.create(parent, number, key, path);
           items.countOpen(item, 0);
           try {
-            collected[index] = await runInItem(item, () => run(values[index], item));
+            collected[index] = await runInItem(item, () => skeinPartRoot(() => start(index, item)));
           } catch (error) {
             failures.push({ index, error, operations: item.failures });
           }
@@ -97,9 +101,7 @@ export function startMap(
       throw failures[0]!.error;
     });
 
-    results.catch(() => {}); // a map that the handler never awaits must not end the process
-    return results;
-  });
+    return guardMethod(execution, results as Promise<unknown[]>);
 }
 
 function readKeys(values: readonly unknown[], getKey: MapOptions<unknown>['key']): string[] {

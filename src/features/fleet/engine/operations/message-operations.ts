@@ -48,7 +48,7 @@ export class MessageOperations {
     const stem = (scope?: string): string => deriveMessageId(to, 0, scope).slice(0, -2);
     const target = { ...(isId(to) && { id: to }), stem: stem(), ...(user !== undefined && { userStem: stem(user) }) };
 
-    const sent = this.#start(`signal ${name}`, { to, value }, () => {
+    return this.#start(`signal ${name}`, { to, value }, () => {
       const { flow, blobs } = this.#environment();
       const barred = flow?.findBarred(name, value) ?? [];
       const request = ([stored, id]: readonly [Json, string | null | undefined]): MessageRequest => ({
@@ -70,7 +70,6 @@ export class MessageOperations {
         return { error: { kind: 'failed', reason: 'ambiguous', message } } as const;
       });
     });
-    return this.#execution.markRequest(sent);
   }
 
   result(id: Id): Promise<unknown> {
@@ -79,7 +78,7 @@ export class MessageOperations {
 
   cancel(id: Id): Promise<unknown> {
     const name = `cancel ${this.#childType('cancel', id)}`;
-    return this.#execution.markRequest(this.#start(name, id, () => ({ is: 'cancel', target: { id } })));
+    return this.#start(name, id, () => ({ is: 'cancel', target: { id } }));
   }
 
   /** The contract type of a message that the handler has started. Throws for any other id. */
@@ -96,7 +95,6 @@ export class MessageOperations {
   ): Promise<unknown> {
     const execution = this.#execution;
     const begin: BeginOperation = async (operation) => {
-      // Without a budget, a blob or a lookup, nothing is awaited before the request, which therefore precedes the handler's return.
       if (this.#environment().flow?.hasBudget === true && !(await this.#operations.steps.admit(operation))) return;
       const built = build();
       const request = built instanceof Promise ? await built : built;
@@ -115,7 +113,7 @@ export class MessageOperations {
       return referencedBlob(value) === null ? value : loadPayload(this.#environment().blobs, value, `the ${name}`);
     };
 
-    return execution.start('call', name, begin, decode, subject);
+    return execution.start('call', name, begin, decode, { subject });
   }
 }
 

@@ -77,6 +77,9 @@ const aReason = is.rule(
 );
 
 const STEP_RULES = {
+  key: is.rule('a string or a number', (value) => typeof value === 'string' || Number.isFinite(value)),
+  identify: is.function,
+  isReadOnly: is.boolean,
   maxAttempts: aLimit,
   backoff: somePauses,
   shouldRetry: is.function,
@@ -281,7 +284,7 @@ export class Operations {
       return { id };
     };
 
-    return execution.markRequest(execution.start('step', `start ${type}`, begin, decode, withGivenData(copy, data)));
+    return execution.start('step', `start ${type}`, begin, decode, { subject: withGivenData(copy, data) });
   }
 
   /**
@@ -322,8 +325,10 @@ export class Operations {
       return { allowed: false, reason: error.message.slice(error.message.indexOf(': ') + 2) };
     };
 
-    if (decision !== undefined) return execution.start('call', decision.name, begin, decode);
-    return execution.start('call', authorizationName(tool, data), begin, decode, data);
+    // The name has a hash of the tool call.
+    const identity = { derive: (): string => '' };
+    if (decision !== undefined) return execution.start('call', decision.name, begin, decode, { identity });
+    return execution.start('call', authorizationName(tool, data), begin, decode, { subject: data, identity });
   }
 
   #acceptStep(owner: string, name: string, run: StepFunction, options: StepOptions | undefined): StepOptions {
@@ -436,7 +441,7 @@ export class Operations {
       meshRequest === undefined ? contract.type : `${meshRequest.kind} ${meshRequest.type}`,
       begin,
       decodeEnding,
-      kind === 'call' ? withGivenData(copies[0]!, list[0]) : withGivenData(copies, list),
+      { subject: kind === 'call' ? withGivenData(copies[0]!, list[0]) : withGivenData(copies, list) },
     );
   }
 

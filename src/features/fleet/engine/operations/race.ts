@@ -11,8 +11,7 @@ import type { BeginOperation, StartedOperation } from '../execution/execution-ty
 import type { Execution } from '../execution/execution.ts';
 import { guardMethod } from '../execution/unawaited.ts';
 import { asFinal } from '../failures.ts';
-import { unrecorded } from '../inference.ts';
-import { WaitPromise } from './wait-promise.ts';
+import { observe, OperationPromise, usesOf } from '../execution/operation-promise.ts';
 
 const NAME_CHARS_MAX = 200;
 const CALL_METHODS: ReadonlySet<string> = new Set(['call', 'callAll', 'act', 'cascade', 'gather']);
@@ -47,13 +46,13 @@ export function startRace(execution: Execution, given: Readonly<Record<string, P
   if (entries.length === 0) throw refusal('it needs at least one operation');
 
   const contestants = entries.map(([name, promise]) => ({ name, promise, operation: findOperation(execution, name, promise) }));
-  for (const { name, operation } of contestants) {
+  for (const { name, promise, operation } of contestants) {
     if (operation.isRaced === true) throw refusal(`${JSON.stringify(name)} is already in a race; start a new operation for each`);
     operation.isRaced = true;
-    if (operation.promise instanceof WaitPromise) operation.promise.isUsed = true;
-    execution.stopInferring(operation);
+    usesOf(operation.promise).isUsed = usesOf(promise)!.isUsed = true;
+    execution.leaveToRace(operation);
   }
-  return unrecorded(() => runRace(execution, contestants));
+  return runRace(execution, contestants);
 }
 
 /** Guards each method that a fleet has wrapped, and lets `ctx.race` find the operation behind a call. */
@@ -63,11 +62,15 @@ export function trackWrappedCalls(execution: Execution, ctx: Record<(typeof WRAP
     // V8 allocates a function that is assigned directly to a property in the old generation, where it keeps the whole run alive.
     const tracked = (...args: unknown[]): unknown => {
       const count = execution.created.length;
-      const promise = guardMethod(execution, name, method(...args) as Promise<unknown>);
+      const promise = guardMethod(execution, method(...args) as Promise<unknown>);
       if (!CALL_METHODS.has(name)) return promise;
       const operation = execution.created[count];
-      if (operation === undefined) (execution.invalidCalls ??= new Set()).add(promise);
-      else operation.wrapper = promise;
+      if (operation === undefined) {
+        (execution.invalidCalls ??= new Set()).add(promise);
+      } else {
+        operation.wrapper = promise;
+        usesOf(promise)!.onUse = usesOf(operation.promise).onUse;
+      }
       return promise;
     };
     ctx[name] = tracked;
@@ -88,39 +91,45 @@ function runRace(execution: Execution, contestants: readonly Contestant[]): Prom
 
   const name = contestants.map((one) => one.name).join(', ');
   const position = { at: RACES + positions[0]! };
-  const decided = execution.start('race', name.slice(0, NAME_CHARS_MAX).toWellFormed(), begin, decode, undefined, '', position);
+  const decided = execution.start('race', name.slice(0, NAME_CHARS_MAX).toWellFormed(), begin, decode, { branch: '', position });
   const race = execution.created.at(-1)!;
 
-  let isDeciding = race.isStored;
+  race.isDeciding = race.isStored;
   const decide = (): void => {
     const winner = findWinner(contestants);
-    if (isDeciding || winner === undefined || execution.isReplaying) return;
+    if (race.isDeciding === true || winner === undefined || execution.isReplaying) return;
     if (execution.isOver) return void (execution.isSpoiled = true);
-    isDeciding = true;
+    race.isDeciding = true;
     const losers = [...unused].flatMap((one) => (one === winner ? [] : [one.operation]));
     execution.hold(storeDecision(execution, race, winner, losers)).catch(execution.fail);
   };
   for (const { promise, operation } of contestants) {
-    observe(operation.promise, decide, decide);
-    observe(promise, ignore, ignore);
+    void observe(operation.promise, decide, decide);
+    void observe(promise, ignore, ignore);
   }
 
-  const result = new WaitPromise((resolve, reject) => {
+  const result = new OperationPromise((resolve, reject) => {
+    const win = (winnerName: string, value: unknown): void => {
+      usesOf(result).settle('fulfilled');
+      resolve({ name: winnerName, value });
+    };
+    const fail = (error: unknown): void => {
+      execution.noteRejection(result, error);
+      reject(error);
+    };
     const finish = (winner: unknown): void => {
       for (const loser of unused) if (loser !== winner) closeLoser(execution, loser);
       const { name: winnerName, promise } = winner as Contestant;
-      observe(promise, (value) => resolve({ name: winnerName, value }), reject);
+      void observe(promise, (value) => win(winnerName, value), fail);
     };
-    observe(decided, finish, reject);
+    void observe(decided, finish, fail);
   });
-  observe(result, ignore, ignore); // a race that the handler never awaits must not end the process
+  usesOf(race.promise).isUsed = true;
 
-  const onAwait = (): void => {
-    for (const { operation } of race.state === 'ended' ? [] : contestants) {
-      if (operation.promise instanceof WaitPromise) operation.promise.onAwait?.();
-    }
+  const onUse = (): void => {
+    for (const { operation } of race.state === 'ended' ? [] : contestants) usesOf(operation.promise).onUse?.();
   };
-  result.onAwait = onAwait; // not assigned directly, as in `trackWrappedCalls`
+  usesOf(result).onUse = onUse; // not assigned directly, as in `trackWrappedCalls`
   return result;
 }
 
@@ -154,7 +163,7 @@ function closeLoser(execution: Execution, { name, operation }: Contestant): void
   const { kind, promise } = operation;
   const message = `${JSON.stringify(name)} has lost a ctx.race and has ended; start a new operation instead of awaiting it`;
   if (kind !== 'sleep' && kind !== 'signal') operation.reject(asFinal(new CancelledError(message)));
-  else (promise as WaitPromise<unknown>).onAwait = (): void => execution.fail(new InvalidOptionError(message));
+  else usesOf(promise).onUse = (): void => execution.fail(new InvalidOptionError(message));
 }
 
 function findOperation(execution: Execution, name: string, promise: unknown): StartedOperation {
@@ -167,11 +176,6 @@ function findOperation(execution: Execution, name: string, promise: unknown): St
 
 function isUnreadSignal({ kind, awaitedAt }: StartedOperation): boolean {
   return kind === 'signal' && awaitedAt === undefined;
-}
-
-/** Subscribes to an operation without counting as the handler's `await`. */
-function observe(promise: Promise<unknown>, onValue: (value: unknown) => void, onError: (error: unknown) => void): void {
-  void Promise.prototype.then.call(promise, onValue, onError);
 }
 
 function refusal(problem: string): Error {

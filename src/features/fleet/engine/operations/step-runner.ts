@@ -11,18 +11,17 @@
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 import {
   CancelledError,
-  errorMessage,
   InvalidOptionError,
   type Json,
-  seededRandom,
+  sha256Hex,
   StorageError,
   TimeoutError,
 } from '../../../../core/kernel/index.ts';
 import { referencedBlob } from '../../../../core/protocol/index.ts';
-import { nextRetry, type RetryPolicy } from '../../../../core/structures/retry.ts';
 import type { Step, StepOptions } from '../definition/context.ts';
 import {
   type AgentPayload,
+  type FlowAgent,
   isSharedResult,
   type LoggedOperation,
   type ModelNote,
@@ -35,20 +34,12 @@ import type { CallEstimate } from '../core/limits/budgets.ts';
 import { type SettleCall, StepBudget } from './step-budget.ts';
 import type { BeginOperation } from '../execution/execution-types.ts';
 import type { Execution } from '../execution/execution.ts';
-import {
-  asFinal,
-  type ErrorClass,
-  errorFrom,
-  isStorageFailure,
-  NonRetryableError,
-  showsOutage,
-  storedError,
-} from '../failures.ts';
+import { asFinal, errorFrom, isStorageFailure } from '../failures.ts';
 import { type MapItem, placeInTool, type ToolScope } from './map-items.ts';
 import { loadPayload, storePayload, textStaysInline } from '../storage/payloads.ts';
-import { currentBranch, unrecorded } from '../inference.ts';
+import { currentBranch, endOfMicrotasks } from '../execution/call-sites.ts';
 import type { Publisher, StepOutput } from '../streams/publisher.ts';
-import { retryPolicy } from '../definition/retry-options.ts';
+import { classifyError, pauseBeforeRetry, type StepRetries, stepRetries } from './step-retries.ts';
 import type { RunEnvironment } from '../execution/run-environment.ts';
 import { withSignal } from '../execution/run-signal.ts';
 import type { RunSpending, SpendingStep } from '../spending/run-spending.ts';
@@ -60,6 +51,7 @@ import {
   retryAsSeparateSteps,
 } from '../../../../migrations/features/fleet/engine/positional-steps.ts';
 
+const TIMEOUT_MS = 600_000;
 const LEDGER_CHARS_MAX = 4_096; // for the result of one step
 const LEDGER_RESULTS_MAX = 32;
 const CONTENDED_MS = 200; // the longest random pause after another node has reserved the same part of a budget
@@ -88,8 +80,7 @@ export interface StepRunnerOptions {
   readonly payload: Pick<AgentPayload, 'named' | 'repeat' | 'run'>;
   /** The idempotency key of the message. */
   readonly idempotencyKey: string;
-  /** The retry policy of the agent. */
-  readonly retry: RetryPolicy;
+  readonly agent: FlowAgent;
   readonly sleep: (ms: number) => Promise<unknown>;
 }
 
@@ -98,12 +89,13 @@ interface StepPlan extends StepOptions {
   readonly name: string;
   readonly run: StepFunction;
   readonly idempotencyKey: string;
-  /** The step's own retry policy, or null if the step is only retried together with its handler. */
-  readonly retry: RetryPolicy | null;
+  readonly retries: StepRetries;
   /** The asynchronous context of the step's caller. Later attempts are started by the runtime, outside that context. */
   readonly caller: AsyncResource;
   /** The failed attempts that `retryAsSeparateSteps` has stored as operations of their own. */
   readonly earlierFailures?: number;
+  /** Set if `retryAsSeparateSteps` starts another attempt after this one's error. */
+  readonly isRetriedSeparately?: boolean;
 }
 
 const stepScopes = new AsyncLocalStorage<StepScope>();
@@ -201,30 +193,23 @@ export class StepRunner {
 
   /** Starts a step. For a compensation, `compensation` is its position in the step log. */
   start(name: string, run: StepFunction, options: StepOptions, compensation?: Pick<Operation, 'at' | 'item'>): Promise<unknown> {
-    const { maxAttempts, backoff } = options;
     for (const skipped of this.#options.execution.skippedSteps?.splice(0) ?? []) {
       this.#keyFor(skipped.name, skipped.branch, undefined, skipped.owner);
     }
 
     const { current: item, tool } = this.#options.execution.items;
     const branch = compensation === undefined && item === undefined ? currentBranch() : '';
-    const retry =
-      maxAttempts === undefined && backoff === undefined ? null : retryPolicy(this.#options.retry, maxAttempts, backoff);
+    const retries = stepRetries(this.#options.agent, options);
     const caller = new AsyncResource('SkeinStep');
-    const plan = {
-      name,
-      run,
-      retry,
-      caller,
-      idempotencyKey: this.#keyFor(name, branch ?? '', compensation, item, tool),
-      ...options,
-    };
+    const idempotencyKey = this.#keyFor(name, branch ?? '', compensation, item, tool, options.key);
+    const plan = { name, run, retries, caller, idempotencyKey, ...options };
 
     const retriesInPlace = !hasPositionalSteps(this.#options.payload) || compensation !== undefined || item !== undefined;
-    if (retry === null || retriesInPlace) return this.#start(plan, branch, compensation);
-    return retryAsSeparateSteps(retry, {
-      start: (own, earlierFailures) => this.#start({ ...plan, retry: own, earlierFailures }),
-      backOff: (failures, error) => this.#options.sleep(pauseBeforeRetry(plan.idempotencyKey, retry, failures, error)!),
+    if (retries.hasAgentPolicy || retriesInPlace) return this.#start(plan, branch, compensation);
+    const single = { ...retries, policy: { ...retries.policy, triesMax: 1 } };
+    return retryAsSeparateSteps(retries.policy, {
+      start: (earlierFailures, isLast) => this.#start({ ...plan, retries: single, earlierFailures, isRetriedSeparately: !isLast }),
+      backOff: (failures, error) => this.#options.sleep(pauseBeforeRetry(idempotencyKey, retries.policy, { failures }, error)!),
     });
   }
 
@@ -259,21 +244,23 @@ export class StepRunner {
     const { model } = note;
     // The hash of a prompt that is not recorded would confirm a guess of it.
     const rest = text ? { input: text } : model && { model: { name: model.name, thread: model.thread, earlier: model.earlier } };
-    void unrecorded(() => flow.link.request({ do: 'note', ...note, ...rest }, text.length).catch(() => {}));
+    flow.link.request({ do: 'note', ...note, ...rest }, text.length).catch(() => {});
   }
 
   /**
-   * The idempotency key of a step. Its number counts only the earlier steps with the same name and branch, item or tool call. The key
-   * therefore stays the same when other steps are added before it, or start in another order.
+   * The idempotency key of a step. Its number counts only the earlier steps with the same name and `key`, branch, item or tool
+   * call. The key therefore stays the same when other steps are added before it, or start in another order.
    */
   #keyFor(
     name: string,
-    branch: string,
+    givenBranch: string,
     compensation: Pick<Operation, 'item'> | undefined,
     item: MapItem | undefined,
     tool?: ToolScope,
+    key?: string | number,
   ): string {
     const { idempotencyKey, payload, execution } = this.#options;
+    const branch = key === undefined ? givenBranch : '';
     const stableName = name === tool?.stepName ? tool.name : name;
     const label = `${stableName.replaceAll(/[^\w.-]/g, '_').slice(0, 32)}${compensation === undefined ? '' : '~abort'}`;
     if (hasPositionalSteps(payload) && compensation === undefined && item === undefined) {
@@ -281,7 +268,8 @@ export class StepRunner {
     }
     const place = item === undefined ? branch : `k${item.id}${compensation === undefined ? '' : `.${compensation.item!.index}`}`;
     const qualifier = tool === undefined ? place : placeInTool(tool, branch);
-    const qualifiedLabel = qualifier === '' ? label : `${label}~${qualifier}`;
+    const keyedLabel = key === undefined ? label : `${label}~i${sha256Hex(String(key)).slice(0, 20)}`;
+    const qualifiedLabel = qualifier === '' ? keyedLabel : `${keyedLabel}~${qualifier}`;
     const count = this.#counts.get(qualifiedLabel) ?? 0;
     this.#counts.set(qualifiedLabel, count + 1);
     return `${idempotencyKey}/${count}-${qualifiedLabel}`;
@@ -318,7 +306,8 @@ export class StepRunner {
 
     const begin: BeginOperation = (operation, logged) =>
       plan.caller.runInAsyncScope(() => this.#attempt(this.#withSalt(plan, operation), operation, logged));
-    return execution.start('step', name, begin, decode, plan.run, branch, at);
+    const identity = { key: plan.key?.toString(), derive: plan.identify, isReadOnly: plan.isReadOnly };
+    return execution.start('step', name, begin, decode, { subject: plan.run, branch, position: at, identity });
   }
 
   #countWaiting(onlyWaits: boolean): void {
@@ -349,7 +338,8 @@ export class StepRunner {
     const { execution, publisher } = this.#options;
     const environment = this.#options.environment();
     const { flow } = environment;
-    const { idempotencyKey, retry } = plan;
+    const { idempotencyKey } = plan;
+    if (flow?.runningSteps.has(idempotencyKey) === true && !(await this.#awaitEarlierAttempt(plan, operation))) return;
 
     const description = resultName(plan.name);
     // An earlier run may have finished the step without getting its commit confirmed. That result is sent again, and the step
@@ -390,26 +380,9 @@ export class StepRunner {
         if (output.hasWritten && !execution.isOver) await publisher.flush();
         if (execution.isOver) return;
 
-        const isModelCall = plan.estimate !== undefined || scopes.some(({ calls }) => calls !== undefined);
-        const { errorClasses } = replayRules(environment);
-        const error =
-          plan.shouldRetry === undefined
-            ? {
-                ...storedError(thrown, errorClasses),
-                ...(retry === null && !isModelCall && showsOutage(thrown) && { isOutage: true as const }),
-              }
-            : await classifyError(plan, thrown, errorClasses);
-        const failures = logged?.failures ?? 0;
-        const ms = retry === null || error.isFinal === true ? null : pauseBeforeRetry(idempotencyKey, retry, failures, error);
-        if (ms !== null) {
-          void execution.send({ do: 'pause', ...operation, ms, error, attempt: failures + 1, tookMs }, errorChars(error));
-        } else {
-          void execution.send(
-            { do: 'store', ...operation, tookMs, error: retry === null ? error : { ...error, isExhausted: true } },
-            errorChars(error),
-          );
-        }
-        return;
+        const hasCalledModel = plan.estimate !== undefined || scopes.some(({ calls }) => calls !== undefined);
+        const error = await classifyError({ ...plan, hasCalledModel }, thrown, replayRules(environment).errorClasses);
+        return this.#reportFailure(plan, { ...operation, tookMs }, logged, error);
       } finally {
         clearTimeout(noteTimer);
         this.running -= 1;
@@ -446,25 +419,57 @@ export class StepRunner {
     else send();
   }
 
+  /** Resolves with whether the next attempt may start. Meanwhile the message's status shows the wait. */
+  async #awaitEarlierAttempt({ name, idempotencyKey }: StepPlan, operation: Operation): Promise<boolean> {
+    const { execution } = this.#options;
+    const environment = this.#options.environment();
+    void execution.send({ do: 'overrun', step: name });
+    try {
+      await environment.flow!.runningSteps.waitFor(idempotencyKey, name, environment);
+      await endOfMicrotasks(); // an attempt that has succeeded leaves its result in `unstored`
+    } catch (error) {
+      execution.fail(error, operation);
+    }
+    void execution.send({ do: 'overrun' });
+    return !execution.isOver && !execution.isAbandoned(operation.at);
+  }
+
+  #reportFailure(
+    { idempotencyKey, retries, isRetriedSeparately }: StepPlan,
+    attempt: Operation & { readonly tookMs: number },
+    logged: LoggedOperation | undefined,
+    error: StoredError,
+  ): void {
+    const { execution } = this.#options;
+    const chars = JSON.stringify(error).length;
+    const ms = pauseBeforeRetry(idempotencyKey, retries.policy, logged, error);
+    if (ms === null) {
+      const final = isRetriedSeparately === true ? error : ({ ...error, isExhausted: true } as const);
+      return void execution.send({ do: 'store', ...attempt, error: final }, chars);
+    }
+
+    const pause = { do: 'pause', ...attempt, ms, error, attempt: (logged?.failures ?? 0) + 1 } as const;
+    void execution.send(retries.hasAgentPolicy ? { ...pause, hasAgentPolicy: true } : pause, chars);
+  }
+
   /** Calls the step's function within its scope, tracing span and time limit. Adds the scope of each call to `scopes`. */
   #callStepFunction(
-    { name, run, idempotencyKey, timeoutMs, estimate, isOptional }: StepPlan,
+    { name, run, idempotencyKey, timeoutMs: ownLimit, estimate, isOptional }: StepPlan,
     attempt: number,
     environment: RunEnvironment,
     output: StepOutput,
     budget: StepBudget | undefined,
     scopes: StepScope[],
   ): unknown {
-    const timeout = timeoutMs === undefined ? null : new AbortController();
+    const { agent } = this.#options;
+    // An agent's explicit limit covers its steps.
+    const timeoutMs = ownLimit ?? (agent.hasDefaultTimeout === true ? TIMEOUT_MS : undefined);
+    let timeout: AbortController | undefined;
     let signal: AbortSignal | undefined;
     const step: Step = withSignal({ idempotencyKey, attempt }, () => {
       const race = (this.#options.execution.started.get(output.at)!.controller ??= new AbortController());
       if (this.#options.execution.isAbandoned(output.at)) race.abort(new CancelledError('the step has lost a race'));
-      return (signal ??= AbortSignal.any([
-        environment.signal.signal,
-        race.signal,
-        ...(timeout === null ? [] : [timeout.signal]),
-      ]));
+      return (signal ??= AbortSignal.any([environment.signal.signal, race.signal, (timeout ??= new AbortController()).signal]));
     });
 
     const trace = environment.flow?.trace ?? null;
@@ -484,56 +489,35 @@ export class StepRunner {
       scopes.push(scope);
       return stepScopes.run(scope, runReserved, step);
     };
-    const call = (): Promise<unknown> =>
-      environment.retryOnStorageFailure(() => (trace === null ? scoped() : trace.step(name, scoped)), isStorageFailure);
-    if (timeout === null) return call();
+    const restore = timeoutMs === undefined ? undefined : environment.extend(timeoutMs);
+    const limitMs = timeoutMs ?? agent.timeoutMs;
+    const deadline = environment.now() + limitMs;
+    const result = environment.retryOnStorageFailure(() => (trace === null ? scoped() : trace.step(name, scoped)), isStorageFailure);
+    environment.flow?.runningSteps.add(idempotencyKey, { result, deadline, limitMs });
+    if (restore === undefined) return result;
 
-    const restore = environment.extend(timeoutMs!);
-    const { promise: timedOut, reject } = Promise.withResolvers<never>();
+    const { promise: ended, resolve, reject } = Promise.withResolvers<unknown>();
     const expire = (): void => {
-      const error = new TimeoutError(`step "${name}" did not finish within ${timeoutMs} ms`);
+      const error = new TimeoutError(`step "${name}" did not finish within ${limitMs} ms`);
       reject(error);
-      timeout.abort(error);
+      (timeout ??= new AbortController()).abort(error);
       budget?.end(true);
     };
 
     let cancel: (() => void) | undefined;
     const setTimerRunning = (isRunning: boolean): void => {
       cancel?.();
-      cancel = isRunning && timeoutMs !== Infinity ? environment.after(timeoutMs!, expire) : undefined;
+      cancel = isRunning && limitMs !== Infinity ? environment.after(limitMs, expire) : undefined;
     };
     setTimerRunning(true);
     budget?.waitListeners.push((onlyWaits) => setTimerRunning(!onlyWaits && output.isOpen));
 
-    return Promise.race([call(), timedOut]).finally(() => {
+    result.then(resolve, reject);
+    return ended.finally(() => {
       cancel?.();
       restore();
     });
   }
-}
-
-/** The stored form of what a step threw, which is final unless the step's `shouldRetry` accepts it. */
-async function classifyError(
-  { name, shouldRetry }: StepPlan,
-  thrown: unknown,
-  classes: readonly ErrorClass[],
-): Promise<StoredError> {
-  const error = storedError(thrown, classes);
-  try {
-    return error.isFinal === true || (await shouldRetry!(thrown)) ? error : { ...error, isFinal: true };
-  } catch (problem) {
-    const message = `the shouldRetry of step "${name}" threw: ${errorMessage(problem)}`;
-    return storedError(new NonRetryableError(message, { cause: thrown }));
-  }
-}
-
-/**
- * The backoff before the step's next attempt, or null if its attempts are used up. `failures` does not count the current failure.
- */
-function pauseBeforeRetry(key: string, retry: RetryPolicy, failures: number, { retryAfterMs }: StoredError): number | null {
-  const failure = { failures: failures + 1, now: 0, deadline: Infinity, retryAfterMs: retryAfterMs ?? null };
-  const next = nextRetry(retry, failure, seededRandom(`${key} ${failures}`));
-  return next.ok ? next.waitMs : null;
 }
 
 /** The input as JSON text, or an empty string if it cannot be serialized. */
@@ -548,8 +532,4 @@ function notedText(input: () => unknown): string {
 
 function resultName(step: string): string {
   return `the result of step "${step}"`;
-}
-
-function errorChars(error: StoredError): number {
-  return JSON.stringify(error).length;
 }

@@ -150,7 +150,7 @@ export class Publisher {
     }
     if ((this.#count += 1) <= (execution.log.written.get(this.#part) ?? 0)) return DONE;
     const capacity = this.#add({ ...make(this.#part), part: [this.#part, this.#count] });
-    return capacity === DONE ? capacity : execution.hold(capacity);
+    return capacity === DONE ? capacity : execution.extendTurn(capacity);
   }
 
   #discard(at: number): void {

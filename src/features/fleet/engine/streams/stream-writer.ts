@@ -9,7 +9,6 @@ import type { Blobs } from '../../../../runtime/embedded/index.ts';
 import type { Attributes, StreamWrite } from '../core/index.ts';
 import { staysInline, storePayload } from '../storage/payloads.ts';
 import type { FlowPort } from '../port.ts';
-import { unrecorded } from '../inference.ts';
 
 const BUFFER_CHARS_MAX = 256 * 1024; // above this, `write` makes its caller wait
 const BATCH_CHARS_MAX = 60_000; // a chunk that is larger than this is sent alone, as a blob
@@ -97,7 +96,7 @@ export class StreamWriter {
     if (this.#isClosed) return null;
     this.#queue.push(published);
     this.#chars += estimateChars(published);
-    this.#sending ??= unrecorded(() => this.#sendAll());
+    this.#sending ??= this.#sendAll();
     return this.#chars <= BUFFER_CHARS_MAX ? null : (this.#spaceAvailable ??= Promise.withResolvers()).promise;
   }
 

@@ -9,13 +9,18 @@ import { isFinal, storedError } from '../../../../features/fleet/engine/failures
 
 interface Attempts {
   /** Starts one attempt as a step. `failures` is the number of attempts before it. */
-  start(retry: RetryPolicy | null, failures: number): Promise<unknown>;
+  start(failures: number, isLast: boolean): Promise<unknown>;
   /** Sleeps durably after a failed attempt. */
   backOff(failures: number, error: StoredError): Promise<unknown>;
 }
 
 export function hasPositionalSteps({ named }: Pick<AgentPayload, 'named'>): boolean {
   return named !== true;
+}
+
+/** Up to release 0.7.0, a step without retry options stored its first failure, which the handler's next attempt discarded. */
+export function isRetriedByHandler({ kind, isFinal: wasFinal, isExhausted }: StoredError): boolean {
+  return kind === 'step' && wasFinal !== true && isExhausted !== true;
 }
 
 /** The idempotency key of the step that starts next. */
@@ -26,8 +31,8 @@ export function positionalKey(handlerKey: string, execution: Execution, label: s
 /** Runs a step that has its own retry policy. */
 export function retryAsSeparateSteps(retry: RetryPolicy, attempts: Attempts): Promise<unknown> {
   const attempt = (failures: number): Promise<unknown> => {
-    if (failures + 1 >= retry.triesMax) return attempts.start({ ...retry, triesMax: 1 }, failures);
-    return attempts.start(null, failures).catch(async (error: unknown) => {
+    if (failures + 1 >= retry.triesMax) return attempts.start(failures, true);
+    return attempts.start(failures, false).catch(async (error: unknown) => {
       if (isFinal(error)) throw error;
       await attempts.backOff(failures, storedError(error));
       return attempt(failures + 1);

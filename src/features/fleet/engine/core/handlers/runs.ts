@@ -41,7 +41,7 @@ import {
 } from './run-payload.ts';
 import { planRetry } from './retries.ts';
 import { type StateChange, stateOwner, States } from '../state.ts';
-import { EMITTED, errorInfo, type Failure, operationIdentity, type Report } from './steps.ts';
+import { EMITTED, errorInfo, type Failure, operationIdentity, type Report, type StoredError } from './steps.ts';
 import { countCrash, needsIsolation } from './suspects.ts';
 import { linkToUser, linkState, traceUser } from '../retention/user-index.ts';
 import { addToThread, applyWrite, discardStream } from '../reports/views.ts';
@@ -121,7 +121,10 @@ export class HandlerRuns {
 
   /** Call after loading, with the items that were running then. Determines whether the previous process crashed. */
   inherit(running: readonly Item[], wasClosed: boolean): void {
-    for (const item of running) this.#startedBeforeLoad.add(item);
+    for (const item of running) {
+      this.#startedBeforeLoad.add(item);
+      if (item.record.overrun !== undefined) item.record.overrun = undefined;
+    }
     // In a cluster, `previousHolder` says how the partition's last owner ended: `survived`, `died`, or `isolating` if it died
     // while running one suspect of this partition. Only then can a single running handler be blamed. An embedded flow has no
     // other partitions, so it counts as `isolating`.
@@ -224,6 +227,7 @@ export class HandlerRuns {
     if (requestKey !== undefined) payload.requestKey = requestKey;
     if (record.instance !== undefined) payload.instance = record.instance;
     if (record.named === true) payload.named = true;
+    if (record.isWoken === true) payload.isWoken = true;
     if (record.restart !== undefined) payload.restart = record.restart;
     if (record.repeat !== undefined) payload.repeat = record.repeat;
     if (record.callSalt !== undefined) payload.callSalt = record.callSalt;
@@ -239,6 +243,8 @@ export class HandlerRuns {
       payload.stateOf = stateOwner(name, lane).owner;
       Object.assign(payload, unhashedPayload(name, lane));
     }
+
+    if (record.isWoken === true) record.isWoken = undefined;
 
     const activity: Activity = {
       name: `flow.${name}`,
@@ -273,6 +279,12 @@ export class HandlerRuns {
       if (item.record.user !== undefined) traceUser(item.record.user, 'database', report.database, out);
       return;
     }
+    if (report.do === 'wake') {
+      if (item.record.run !== report.run) return;
+      item.record.isWoken = true;
+      work.items.save(item);
+      return work.wake(item);
+    }
     if (!item.record.running || item.record.run !== report.run || this.#startedBeforeLoad.has(item)) return;
     // A cancelled run may still record its progress, because a step that succeeds after the cancellation may need its
     // compensation.
@@ -303,15 +315,12 @@ export class HandlerRuns {
       case 'reserve':
         return this.accounting.reserveInStep(item, report, now, out);
 
-      case 'pause': {
-        const { error, name: step, attempt } = report;
+      case 'overrun':
+        return this.#setOverrun(item, report.step);
+      case 'pause':
         this.accounting.release(item, report.at, out);
-        if (error !== undefined) {
-          this.#countFailure(item.record.agent, now, out);
-          work.event(item, 'failed', { detail: error.message, error: errorInfo(error), step, attempt }, out);
-        }
-        return work.waits.pause(item, report, now + report.ms, error, out);
-      }
+        if (report.error !== undefined) this.#handleStepFailure(item, report, report.error, now, out);
+        return work.waits.pause(item, report, now + report.ms, report.error, out);
 
       // A wait received a signal after it had lost a `Promise.race`, and gives the signal back.
       case 'return':
@@ -320,11 +329,8 @@ export class HandlerRuns {
         return void work.waits.signal(report.isDirect ? item.id : item.record.correlation, report.name, report.value, out, true);
 
       // `announce`, `blame` and `patch` only add an entry to the step log; `steps.ts` describes each.
-      case 'announce': {
-        const { inputs, isParallel } = report;
-        const fields = { ...(inputs && { inputs }), ...(isParallel && { isParallel }) };
-        return work.items.append(item, { is: 'announced', ...operationIdentity(report), ...fields }, out);
-      }
+      case 'announce':
+        return work.items.append(item, { is: 'announced', ...operationIdentity(report) }, out);
       case 'race':
         return work.items.append(item, { is: 'begun', ...operationIdentity(report), contestants: report.contestants }, out);
 
@@ -415,7 +421,10 @@ export class HandlerRuns {
     const staged = item.takeStaged(EMITTED) as unknown as Emitted[];
     const wasInherited = this.#startedBeforeLoad.delete(item);
     const wasPaused = this.#paused.delete(item);
+    const { hasFailedStep = false } = item;
 
+    if (hasFailedStep) item.hasFailedStep = false;
+    this.#setOverrun(item, undefined);
     item.staged = null;
     record.running = false;
     work.items.save(item);
@@ -458,7 +467,12 @@ export class HandlerRuns {
 
     switch (outcome.status) {
       case 'done': {
-        if ('waiting' in value!) return this.#handleSuspension(item, value, now, out);
+        if ('waiting' in value!) {
+          // A step that waits for its next attempt, or for a budget, does not show that the agent works.
+          if (!value.waiting.some(({ kind }) => kind === 'step')) queue.end(key, 'worked', now);
+          else queue.end(key, hasFailedStep ? failureResult : 'unclear', now);
+          return this.#handleSuspension(item, value, out);
+        }
         const done = value as Completed;
         if (record.compensating === true) return this.#finishCompensation(item, done, context, out);
         const emitted = staged.length === 0 ? done.said : [...staged, ...done.said];
@@ -470,8 +484,8 @@ export class HandlerRuns {
       }
 
       case 'failed':
-        queue.end(key, outcome.retryable ? failureResult : 'unclear', now);
         if (outcome.data !== undefined) record.failure = outcome.data as unknown as Failure;
+        queue.end(key, outcome.retryable || record.failure?.isExhausted === true ? failureResult : 'unclear', now);
         if (record.failure?.isMismatch === true && record.restartsOnMismatch === true) return this.#restart(item, context, out);
         return failAttempt({ reason: 'unavailable', detail: outcome.detail }, !outcome.retryable);
       case 'timed-out':
@@ -601,14 +615,12 @@ export class HandlerRuns {
    * Suspends an item whose handler can only wait. If an operation has ended since the log entries that the run has `seen`, the
    * item runs again at once.
    */
-  #handleSuspension(item: Item, { waiting, seen, spends, unreported }: Suspended, now: Millis, out: ColdEffects): void {
+  #handleSuspension(item: Item, { waiting, seen, spends, unreported }: Suspended, out: ColdEffects): void {
     const work = this.#workload;
     const { record } = item;
-    // A step that waits for its next attempt, or for a budget, does not show that the agent works.
-    work.queueFor(item).end(item.key, waiting.some(({ kind }) => kind === 'step') ? 'unclear' : 'worked', now);
     record.spends = spends === 0 ? undefined : spends;
     if (unreported !== undefined) record.unreported = unreported;
-    if (item.endedAt > seen) {
+    if (item.endedAt > seen || record.isWoken === true) {
       record.wait = 'resumed';
       return work.requeue(item);
     }
@@ -765,6 +777,31 @@ export class HandlerRuns {
     // The canary has failed for good, so the stable version takes the item over.
     record.returned = true;
     work.requeue(item);
+  }
+
+  /** Handles a failed attempt of a step that is retried. Without retry options, it counts as a failure of the agent too. */
+  #handleStepFailure(item: Item, report: Extract<Report, { do: 'pause' }>, error: StoredError, now: Millis, out: ColdEffects): void {
+    const { record } = item;
+    const { name: step, attempt, hasAgentPolicy } = report;
+    this.#countFailure(record.agent, now, out);
+    this.#workload.event(item, 'failed', { detail: error.message, error: errorInfo(error), step, attempt }, out);
+    if (hasAgentPolicy !== true) return;
+
+    const about = { agent: record.agent, took: record.type, message: item.id, step, attempt: attempt ?? 1 };
+    const failure = { failed: 'unavailable', detail: error.message, error: errorInfo(error) };
+    out.audit({ kind: 'decision', body: { ...about, ...failure, ...sampledIds(item.trace) } });
+    this.editions.judge(item, null, false, now, out);
+    listFailure(item, { reason: 'unavailable', detail: error.message, at: now });
+    record.stepFailures = (record.stepFailures ?? 0) + 1;
+    item.hasFailedStep = true;
+  }
+
+  #setOverrun(item: Item, step: string | undefined): void {
+    const { record } = item;
+    if (record.overrun === step) return;
+    this.#workload.queueFor(item).overrun += Number(step !== undefined) - Number(record.overrun !== undefined);
+    record.overrun = step;
+    this.#workload.items.save(item);
   }
 
   #countFailure(agent: string, now: Millis, out: ColdEffects): void {

@@ -3,6 +3,7 @@
  * the replay of its handler. An operation is identified by its position `at`. `steps.ts` describes the entries.
  */
 import type { Id, Json, Millis } from '../../../../../core/kernel/index.ts';
+import { hasComparedInputs, ranBesideNamesake } from '../../../../../migrations/features/fleet/engine/core/compared-inputs.ts';
 import { type OperationEntry, planRewind, type Rewind } from './rewind.ts';
 import { SharedValues } from './shared-values.ts';
 import {
@@ -19,6 +20,13 @@ export type EndedEntry = Extract<StepEntry, { is: 'ended' }>;
 
 const CANDIDATES_SHOWN = 12;
 
+/** The times are those at which the attempts after the first and the last failure were due. */
+export interface Outage {
+  readonly failures: number;
+  readonly since: Millis;
+  readonly until: Millis;
+}
+
 /** What the log says about one operation. */
 export interface LoggedOperation {
   readonly at: number;
@@ -26,6 +34,7 @@ export interface LoggedOperation {
   readonly name: string;
   /** The label of its parallel branch (see `operation-order.ts`). Empty in sequential code. */
   readonly branch: string;
+  readonly tag?: string;
   readonly item?: ItemPosition;
   readonly scope?: string;
   /**
@@ -49,11 +58,8 @@ export interface LoggedOperation {
   /** What its latest ending has. */
   endedWith?: 'value' | 'error' | 'nothing';
   until?: Millis | undefined;
-  /**
-   * The hashes of the values that the operation used. A replay compares them to detect parallel branches that have swapped their
-   * inputs.
-   */
-  inputs?: readonly string[];
+  /** Its failed attempts that showed an outage, and how long that has lasted. */
+  outage?: Outage | undefined;
   /** The hash of the data with which it was last sent. Without it, a replay does not compare the data. */
   dataHash?: string;
   /** The results of a `callAll`, by index. */
@@ -72,6 +78,12 @@ export class StepLog {
   readonly undelivered: Map<number, EndedEntry> = new Map();
   /** The `namesakeKey` of the operations that have run in parallel in unknown branches, and so cannot be told apart. */
   readonly ambiguous: Set<string> = new Set();
+  /** By `namesakeKey`: the branches that have announced such an operation. */
+  readonly announced: Map<string, string[]> = new Map();
+  /** Whether several branches may start steps of one name after I/O. See `compared-inputs.ts`. */
+  hasComparedInputs = false;
+  /** The tags of the operations. */
+  readonly tags: Set<string> = new Set();
   /** The names that the handler has passed to `ctx.patched`. */
   readonly patches: Set<string> = new Set();
   /**
@@ -163,8 +175,7 @@ export class StepLog {
    */
   #findStep(entries: readonly OperationEntry[], step: string): (OperationEntry & Operation)[] {
     // Starting at an announcement would repeat the steps that ended meanwhile. Only ambiguous operations need theirs discarded.
-    const isKept = (one: OperationEntry): boolean =>
-      one.is === 'announced' && (one.inputs !== undefined || !this.ambiguous.has(namesakeKey(one)));
+    const isKept = (one: OperationEntry): boolean => one.is === 'announced' && !this.ambiguous.has(namesakeKey(one));
     const starts = entries.filter((one): one is OperationEntry & Operation => 'kind' in one && !isKept(one));
     const named = starts.filter(({ name }) => name === step);
     if (named.length === 0) return starts.filter(({ at }) => `#${at + 1}` === step).slice(0, 1);
@@ -188,6 +199,7 @@ export class StepLog {
     this.undelivered.clear();
     this.patches.clear();
     this.ambiguous.clear();
+    this.announced.clear();
     this.extent = 0;
     for (const entry of entries) this.#apply(entry);
   }
@@ -221,6 +233,10 @@ export class StepLog {
           logged.failures += 1;
           logged.failedAttempts += 1;
         }
+        if (entry.error?.isOutage === true) {
+          const { until = 0 } = entry;
+          logged.outage = { failures: (logged.outage?.failures ?? 0) + 1, since: logged.outage?.since ?? until, until };
+        }
         return void (logged.state = 'paused');
       case 'due':
         return void (logged.state = 'due');
@@ -229,8 +245,7 @@ export class StepLog {
       case 'returned':
         return this.#reopen(logged, logged.state === 'abandoned' ? 'abandoned' : 'dormant');
       case 'announced':
-        if (entry.inputs !== undefined) logged.inputs = entry.inputs;
-        if (entry.isParallel === true) this.ambiguous.add(namesakeKey(entry));
+        this.#noteAnnouncement(entry);
         return void (logged.state = 'void');
       case 'part':
         return void ((logged.parts ??= [])[entry.index] = entry.value);
@@ -239,9 +254,17 @@ export class StepLog {
     }
   }
 
-  #getOrCreateOperation({ at, kind, name, branch = '', item, scope }: Operation): LoggedOperation {
+  #noteAnnouncement(entry: Extract<StepEntry, { is: 'announced' }>): void {
+    const key = namesakeKey(entry);
+    if (this.announced.get(key)?.push(entry.branch ?? '') === undefined) this.announced.set(key, [entry.branch ?? '']);
+    this.hasComparedInputs ||= hasComparedInputs(entry);
+    if (ranBesideNamesake(entry)) this.ambiguous.add(key);
+  }
+
+  #getOrCreateOperation({ at, kind, name, branch = '', tag, item, scope }: Operation): LoggedOperation {
     const known = this.operations.get(at);
-    if (known?.kind === kind && known.name === name && (known.state !== 'void' || known.branch === branch)) return known;
+    const isSame = known?.kind === kind && known.name === name;
+    if (isSame && (known.state !== 'void' || (known.branch === branch && known.tag === tag))) return known;
     const logged: LoggedOperation = {
       at,
       kind,
@@ -251,10 +274,12 @@ export class StepLog {
       pauses: 0,
       failures: 0,
       failedAttempts: 0,
+      ...(tag !== undefined && { tag }),
       ...(item && { item }),
       ...(scope !== undefined && { scope }),
     };
     this.operations.set(at, logged);
+    if (tag !== undefined) this.tags.add(tag);
     this.hasNumbered ||= at < ITEMS && isNumbered(logged);
     if (known === undefined) this.#blamed = []; // a new operation shows that the handler caught the blamed failures and continued
     if (at < ITEMS) this.extent = Math.max(this.extent, at + 1);
@@ -277,6 +302,7 @@ export class StepLog {
   #reopen(logged: LoggedOperation, state: 'void' | 'dormant' | 'abandoned'): void {
     logged.state = state;
     logged.failures = 0;
+    logged.outage = undefined;
     logged.ending = undefined;
     this.undelivered.delete(logged.at);
     for (const at of logged.contestants ?? []) this.#reopenContestant(this.operations.get(at));

@@ -30,6 +30,8 @@ export interface Operation {
    * `operation-order.ts`.
    */
   readonly branch?: string;
+  /** Tells it from other operations of its name, in whichever order they start. See `branch-guard.ts`. */
+  readonly tag?: string;
   /** The hash of its data, for an operation that has some. See `data-hash.ts`. */
   readonly dataHash?: string;
   readonly item?: ItemPosition;
@@ -52,7 +54,7 @@ export interface StoredError {
   readonly fields?: Readonly<Record<string, Json>>;
   /** Set if a step threw an error that forbids a retry. */
   readonly isFinal?: true;
-  /** Set if a step has used up its own attempts. */
+  /** Set if a step has ended with this error, and is not tried again. */
   readonly isExhausted?: true;
   /** Set if it shows that a service did nothing, and the step has neither retry options nor a model call. */
   readonly isOutage?: true;
@@ -71,11 +73,11 @@ export interface StoredError {
 export interface Failure {
   readonly error: ErrorInfo;
   readonly retryAfterMs?: number;
-  /** The step or call whose failure the handler did not deal with. */
+  /** The step or call whose failure has ended the attempt. */
   readonly step?: string;
   /** Set if the handler threw that failure again after further operations. See `from` in `Diagnosis`. */
   readonly from?: string;
-  /** Set if the run is not retried only because a step has used up its own attempts. */
+  /** Set if the run is not retried only because a step has used up its attempts. */
   readonly isExhausted?: true;
   readonly isOutage?: true;
   /** Set if the handler does not match the step log. */
@@ -89,11 +91,6 @@ export interface Failure {
 export interface Ending {
   readonly value?: Json;
   readonly error?: StoredError;
-}
-
-interface Announcement {
-  readonly inputs?: readonly string[];
-  readonly isParallel?: true;
 }
 
 export type StepEntry =
@@ -116,13 +113,8 @@ export type StepEntry =
   | { readonly is: 'due'; readonly at: number }
   /** A wait that had lost a `Promise.race` gave its signal back, or was withdrawn. It starts again if it is awaited again. */
   | { readonly is: 'returned'; readonly at: number }
-  /**
-   * Lets a replay detect parallel branches that have swapped their work. Branches that do I/O outside steps may start in another
-   * order, so this entry is written before such a branch starts a step or call. `inputs` are hashes of the values that the
-   * operation uses, which the replay compares. Without them, the operation's branch is unknown, and `isParallel` says that
-   * another such operation of its name was open.
-   */
-  | (Operation & Announcement & { readonly is: 'announced' })
+  /** The operation is about to start after I/O outside steps, so its idempotency key is in use. See `branch-guard.ts`. */
+  | (Operation & { readonly is: 'announced' })
   /** A callee has failed or was cancelled. If the call is made again, the message `id` continues from its stored steps. */
   | { readonly is: 'left'; readonly at: number; readonly index: number; readonly id: Id }
   /** The failed operations that ended an attempt. Their failures stay stored until the dead letter is retried. */
@@ -196,9 +188,8 @@ export interface StepNote {
   readonly model?: ModelNote;
 }
 
-/** What a handler has left behind when it returned. `unawaited` and `unread` come from `listNames`. */
+/** The signals that a handler had not read when it returned. `unread` comes from `listNames`. */
 export interface Leftovers {
-  readonly unawaited: string;
   readonly unread: string;
   /** Its open signal waits, which may yet receive a signal before the actor learns of the return. */
   readonly waits: readonly { readonly at: number; readonly name: string; readonly until: Millis | null }[];
@@ -286,6 +277,8 @@ export type StepRequest =
       readonly ms: number;
       readonly error?: StoredError;
       readonly attempt?: number;
+      /** Set if the step has no retry options, so that its failure counts as one of the agent. */
+      readonly hasAgentPolicy?: true;
       readonly tookMs?: number;
     })
   /** One part of a list that may be too long for one request. The actor keeps it in memory until the list is used. */
@@ -297,7 +290,7 @@ export type StepRequest =
    * too. They are withdrawn first, so that they do not receive the signal in turn.
    */
   | (Operation & { readonly do: 'return'; readonly value: Json; readonly isDirect: boolean; readonly lost?: readonly number[] })
-  | (Operation & Announcement & { readonly do: 'announce' })
+  | (Operation & { readonly do: 'announce' })
   | (Operation & { readonly do: 'race'; readonly contestants: readonly number[] })
   /** Ends an operation's wait or cancels its callees. With `mayRepeat`, the handler's next run waits until they have stopped. */
   | (Operation & { readonly do: 'abandon'; readonly mayRepeat?: true })
@@ -324,6 +317,10 @@ export type StepRequest =
       readonly details?: SpendDetails;
       readonly notes: readonly Readonly<Record<string, Json>>[];
     }
+  /** The handler has gone on after it was suspended, and has to run again. */
+  | { readonly do: 'wake' }
+  /** The next attempt of `step` waits for an earlier one that has not stopped. Without `step`, that wait is over. */
+  | { readonly do: 'overrun'; readonly step?: string }
   /** The handler has called `onAbort`. */
   | { readonly do: 'compensates' }
   /** A `ctx.transaction` is about to store a row for the message's user. */
@@ -362,9 +359,9 @@ export const COMPENSATIONS = 50_000_000;
 /** The position of the first compensation that an item of `ctx.map` has registered. */
 export const ITEM_COMPENSATIONS = 75_000_000;
 
-/** The same for the operations of one kind and name in one item, or in the handler itself. */
-export function namesakeKey({ kind, name, item }: Operation): string {
-  return `${item?.path ?? ''} ${kind} ${name}`;
+/** The same for the operations of one kind, name and tag in one item, or in the handler itself. */
+export function namesakeKey({ kind, name, tag, item }: Operation): string {
+  return `${item?.path ?? ''} ${tag ?? ''} ${kind} ${name}`;
 }
 
 /** The path of a map: that of the item in which it runs, followed by its place among the operations there. */
@@ -378,11 +375,12 @@ export function isNumbered({ branch = '' }: Operation): boolean {
 }
 
 /** Copies only the fields that identify an operation. */
-export function operationIdentity({ at, kind, name, branch, dataHash, item, scope }: Operation): Operation {
+export function operationIdentity({ at, kind, name, branch, tag, dataHash, item, scope }: Operation): Operation {
   const identity = branch === undefined ? { at, kind, name } : { at, kind, name, branch };
   const placed = item === undefined ? identity : { ...identity, item };
   const scoped = scope === undefined ? placed : { ...placed, scope };
-  return dataHash === undefined ? scoped : { ...scoped, dataHash };
+  const tagged = tag === undefined ? scoped : { ...scoped, tag };
+  return dataHash === undefined ? tagged : { ...tagged, dataHash };
 }
 
 /** How a step's error is shown to people. */

@@ -66,6 +66,8 @@ export class AgentQueue {
   suspended = 0;
   /** The number of suspended items that wait for a budget. */
   overBudget = 0;
+  /** The number of running items with a step whose earlier attempt has not stopped. */
+  overrun = 0;
 
   constructor(agent: FlowAgent, shared?: SharedLimits) {
     this.agent = agent;

@@ -11,8 +11,8 @@ const RING = 1_024; // slots in the ring buffer: more events than one commit usu
 /**
  * Something that happened to a message. `failed` means that one attempt of the handler or of a step failed. `waiting` means that
  * it waits for a sleep, signal or call, and `paused` that a halt, an approval or a budget holds it. `resumed` means that its dead
- * letter was retried. `signal-discarded` means that a signal was invalid or never read, and `unawaited` that the handler returned
- * without waiting for a step. `duplicate` means that an emitted message was dropped for its idempotency field. A circuit breaker's events name the message that caused them.
+ * letter was retried. `signal-discarded` means that a signal was invalid or never read, and `duplicate` that an emitted
+ * message was dropped for its idempotency field. A circuit breaker's events name the message that caused them.
  */
 export interface FlowEvent {
   readonly kind:
@@ -23,7 +23,6 @@ export interface FlowEvent {
     | 'paused'
     | 'cancelled'
     | 'signal-discarded'
-    | 'unawaited'
     | 'duplicate'
     | 'resumed'
     | 'breaker-opened'

@@ -1,6 +1,6 @@
 /**
- * Reports work that was accepted and then dropped without an error: a step that its handler did not wait for, and a
- * signal that no handler read. Each report is a ledger entry, which the message's history shows, and an event for the log.
+ * Reports a signal that was accepted, and that no handler read. Each report is a ledger entry, which the message's history shows, and
+ * an event for the log.
  */
 import type { Id, Millis } from '../../../../../core/kernel/index.ts';
 import type { FlowEvent } from './events.ts';
@@ -33,11 +33,6 @@ export function listNames(names: readonly string[]): string {
 export function reportLeftovers(work: Reporter, item: Item, leftovers: Leftovers, now: Millis, out: Effects): void {
   const { agent, type, correlation } = item.record;
   const subject = { agent, type, id: item.id, correlation, attempt: item.failures + 1 };
-  if (leftovers.unawaited !== '') {
-    const detail = `the handler returned without awaiting ${leftovers.unawaited}: unfinished work was aborted, and any error is lost`;
-    out.audit({ kind: 'decision', body: { agent, message: item.id, unawaited: detail } });
-    work.publishEvent({ kind: 'unawaited', ...subject, detail }, out);
-  }
   // A wait that has ended before its deadline has received a signal.
   const open = new Set(work.waits.of(item.key).map(({ at }) => at));
   const late = leftovers.waits.filter(({ at, until }) => !open.has(at) && (until ?? Infinity) > now).map(({ name }) => name);

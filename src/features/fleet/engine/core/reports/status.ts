@@ -43,6 +43,8 @@ export interface AgentStatus extends Counts {
   readonly suspended: number;
   /** The number of suspended handlers that wait for a budget. Absent if there are none. */
   readonly awaitingBudget?: number;
+  /** The number of running handlers with a step that waits for its earlier attempt to stop. Absent if there are none. */
+  readonly overrun?: number;
   /** Present while its circuit breaker is open. */
   readonly breaker?: BreakerStatus;
   /** Messages that wait for approval. */
@@ -137,6 +139,7 @@ export interface Queue {
   /** The number of suspended messages, including those that wait for approval. */
   readonly suspended: number;
   readonly overBudget: number;
+  readonly overrun: number;
 }
 
 /**
@@ -153,7 +156,7 @@ export interface StatusParts {
   readonly outputs: OutputRange;
 }
 
-const EMPTY: Queue = { size: 0, running: 0, suspended: 0, overBudget: 0 };
+const EMPTY: Queue = { size: 0, running: 0, suspended: 0, overBudget: 0, overrun: 0 };
 
 /** The tables that `readStatus` reads. */
 export const STATUS_TABLES: readonly string[] = [
@@ -178,7 +181,7 @@ export function buildFlowStatus({ agents, slo }: Outline, parts: StatusParts): F
   let pressed = false;
   const agentStatuses = agents.map(({ name, waitingMax, slo: agentSlo }): AgentStatus => {
     const breaker = breakers.get(name);
-    const { size, running, suspended, overBudget } = queues.get(name) ?? EMPTY;
+    const { size, running, suspended, overBudget, overrun } = queues.get(name) ?? EMPTY;
     const awaitingApproval = Math.min(suspended, approvals.get(name) ?? 0);
     pressed ||= inputCapacity(size - suspended, waitingMax) <= 0;
     return {
@@ -188,6 +191,7 @@ export function buildFlowStatus({ agents, slo }: Outline, parts: StatusParts): F
       suspended: suspended - awaitingApproval,
       awaitingApproval,
       ...(overBudget === 0 ? {} : { awaitingBudget: overBudget }),
+      ...(overrun === 0 ? {} : { overrun }),
       ...(breaker === undefined ? {} : { breaker }),
       ...(counts.get(name) ?? NO_COUNTS),
       slo: agentSlo,
@@ -220,7 +224,7 @@ export function readStatus(records: Iterable<StoredRecord>): { readonly name: st
   const requests: ApprovalRecord[] = [];
   let outline: Outline | null = null;
   let outputs = NO_OUTPUTS;
-  const add = ({ agent, running, wait, overBudget, delayed, permit }: ItemRecord): void => {
+  const add = ({ agent, running, wait, overBudget, overrun, delayed, permit }: ItemRecord): void => {
     const sum = queues.get(agent) ?? EMPTY;
     queues.set(agent, {
       size: sum.size + 1,
@@ -228,6 +232,7 @@ export function readStatus(records: Iterable<StoredRecord>): { readonly name: st
       suspended:
         sum.suspended + Number(wait === 'suspended' || wait === 'approval' || delayed !== undefined || permit === 'asked'),
       overBudget: sum.overBudget + Number(overBudget === true),
+      overrun: sum.overrun + Number(overrun !== undefined),
     });
   };
   for (const record of records) {

@@ -1,11 +1,9 @@
 /**
- * Uses V8's stack trace API (https://v8.dev/docs/stack-trace-api) to find where in a handler a durable operation is started, such
- * as in which branch of a `Promise.all`. A replay needs that to match parallel operations with their stored results.
+ * Uses V8's stack trace API (https://v8.dev/docs/stack-trace-api) to find in which branch of a `Promise.all` a handler starts an
+ * operation. That label is a stored format: it is part of idempotency keys that outside services hold, such as `0-charge~2`.
  */
 
 const FRAMES_MAX = 64;
-const SYNC_FRAMES_MAX = 128;
-const PROMISE_HOOKS = 'node:internal/promise_hooks';
 
 type AnyFunction = (...args: never[]) => unknown;
 
@@ -20,6 +18,11 @@ export async function skeinHandlerRoot(
   } catch (error) {
     onError(error);
   }
+}
+
+/** Calls an item of `ctx.map` or a model's tool, which is like a small handler of its own. */
+export async function skeinPartRoot(run: () => unknown): Promise<unknown> {
+  return await run();
 }
 
 /**
@@ -37,24 +40,29 @@ export function currentBranch(): string | null {
   return null;
 }
 
-/** The synchronous stack frames above the running function `callee`, innermost first. */
-export function syncStack(callee: AnyFunction): readonly NodeJS.CallSite[] {
-  // Node adds a frame of its own when several promise hooks are installed.
-  return callSites(callee, SYNC_FRAMES_MAX).filter((site) => !site.isAsync() && site.getFileName() !== PROMISE_HOOKS);
+/** Whether the handler, or the enclosing item or tool, awaits the running code and nothing beside it. */
+export function isSequential(): boolean {
+  for (const site of callSites(isSequential, FRAMES_MAX)) {
+    const name = site.getFunctionName();
+    if (name === skeinPartRoot.name || name === skeinHandlerRoot.name) return true;
+    if (site.isAsync() && site.getPromiseIndex() !== null) return false;
+  }
+  return false;
 }
 
-export function isBuiltIn(site: NodeJS.CallSite): boolean {
-  return site.getLineNumber() === null;
-}
-
-/** A string that identifies the frame's function by its place in the source. */
-export function functionLocation(site: NodeJS.CallSite): string {
-  return `${site.getEnclosingLineNumber()}:${site.getEnclosingColumnNumber()}:${site.getFileName()}`;
+/** The name of the built-in function that has called `callee`, such as `race`. */
+export function builtInCaller(callee: AnyFunction): string | null {
+  const [site] = callSites(callee, 1);
+  return site?.isAsync() === false && site.getLineNumber() === null ? site.getFunctionName() : null;
 }
 
 /** Calls back once the microtask queue is empty, before any timer or I/O. */
 export function afterMicrotasks(callback: () => void): void {
   queueMicrotask(() => process.nextTick(callback));
+}
+
+export function endOfMicrotasks(): Promise<void> {
+  return new Promise((resolve) => afterMicrotasks(resolve));
 }
 
 function callSites(above: AnyFunction, count: number): readonly NodeJS.CallSite[] {

@@ -1,8 +1,8 @@
 /**
- * Finds the failed operations behind the error that ends a handler, including one that the handler had caught. Once it has started
- * another operation, as a `finally` block does, that failure stays stored. Every later run then throws it again, so only a
- * retry that discards it can get further.
+ * Decides which failed operations the retry of a dead letter runs again. A failure can be discarded only if the handler has started
+ * nothing since it received it. After a `finally` block with a step, for example, only a retry with `from` gets further.
  */
+import { isRetriedByHandler } from '../../../../migrations/features/fleet/engine/positional-steps.ts';
 import type { EndedEntry, StepLog, StepRequest } from '../core/index.ts';
 
 /** How many nested errors are examined. */
@@ -15,6 +15,7 @@ export interface RethrownFailure {
   readonly step: string;
   /** The value of the option `from` with which a retry runs it again. */
   readonly from: string;
+  readonly entry: EndedEntry;
 }
 
 interface FailedRun {
@@ -37,7 +38,7 @@ export function findRethrown(thrown: unknown, log: StepLog): RethrownFailure | u
     for (const error of errors) {
       if (typeof error !== 'object' || error === null) continue;
       const origin = origins.get(error);
-      if (origin?.log === log) return { step: origin.entry.name, from: retryStart(origin.entry, log) };
+      if (origin?.log === log) return { step: origin.entry.name, from: retryStart(origin.entry, log), entry: origin.entry };
       const { cause, errors: aggregated } = error as Partial<AggregateError>;
       errors.push(...[cause, ...(Array.isArray(aggregated) ? aggregated : [])].slice(0, ERRORS_MAX - errors.length));
     }
@@ -48,10 +49,8 @@ export function findRethrown(thrown: unknown, log: StepLog): RethrownFailure | u
 }
 
 /**
- * Tells the actor which failed operations ended the attempt, and returns whether there were any. `failures` are those that the
- * handler has received but not acted on. There are two requests:
- * - `forget`, for a step that may be retried: the next attempt runs it again.
- * - `blame`, for a failed call or a step that must not be retried: the failure stays stored until the dead letter is retried.
+ * Tells the actor which failed operations the retry of the dead letter has to run again, and returns whether there were any.
+ * `failures` are those after which the handler has started nothing. The others that count have not reached it.
  */
 export function reportFailures(execution: FailedRun, failures: EndedEntry[]): boolean {
   for (const entry of execution.log.undelivered.values()) {
@@ -60,8 +59,8 @@ export function reportFailures(execution: FailedRun, failures: EndedEntry[]): bo
   execution.log.undelivered.clear();
   const positions: number[] = [];
   for (const { at, error } of failures) {
-    if (error!.kind !== 'step' || error!.isFinal === true || error!.isExhausted === true) positions.push(at);
-    else void execution.send({ do: 'forget', at });
+    if (isRetriedByHandler(error!)) void execution.send({ do: 'forget', at });
+    else positions.push(at);
   }
   if (positions.length > 0) void execution.send({ do: 'blame', positions });
   return failures.length > 0;
