@@ -36,7 +36,7 @@ const support = chatAgent('support', settings, {
   stableKeys: true,
 });
 const retention = { maxAgeMs: 30 * DAY_MS }; // of the audit history; conversations stay
-const app = await fleet({ name: 'chat', agents: [support], retention, strictReplay: true }).open();
+const app = await fleet({ name: 'chat', agents: [support], retention }).open();
 
 // Everybody on this machine is one user. Before you serve others, return the signed-in user's id here, or null.
 // To pass fields of the request to the agent, name them in bodyFields. They are stored with the turn.

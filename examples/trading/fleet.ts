@@ -67,7 +67,6 @@ export function tradingDesk({
     rules: GATED_RULES,
     flags: [SelloffExit, Hedging],
     slo: { p95: 60_000, until: Valuation },
-    strictReplay: true,
     keepOutputs: 1_000_000,
   });
 }

@@ -67,11 +67,12 @@ export type {
   FlowStatus,
 } from '../features/fleet/engine/core/index.ts';
 export type { CanaryOptions, AgentRelease } from '../features/fleet/engine/open.ts';
-export { DeadlockError } from '../features/fleet/engine/failures.ts';
+export { DeadlockError, type ErrorClass } from '../features/fleet/engine/failures.ts';
 export type {
   AgentContext,
   Step,
   StepOptions,
+  StepResult,
   DeliveryOptions,
   EmitOptions,
   PostgresClient,

@@ -64,13 +64,15 @@ export function restoreFailure(error: unknown, sdk: object): Circumstances & { r
   if (text === undefined || !(error instanceof Error)) return { thrown: error };
   const { shape, value, isWrapped, ...circumstances } = decodeValue(JSON.parse(text) as Json) as Detail;
   if (shape === undefined) return { thrown: value ?? error, ...circumstances };
+  // The step has restored the class if the fleet lists it.
+  const { constructor: restored } = isWrapped && error.cause instanceof Error ? error.cause : error;
   if (isWrapped && error.cause instanceof Error) {
     const original = error.cause;
     const { stack } = original;
     for (const key of [...Object.keys(error), 'cause']) Reflect.deleteProperty(error, key);
     Object.assign(error, original, { stack }, original.cause !== undefined && { cause: original.cause });
   }
-  reshape(error, shape, { ...BUILT_IN, ...sdk, NonRetryableError });
+  reshape(error, shape, { [restored.name]: restored, ...BUILT_IN, ...sdk, NonRetryableError });
   return { thrown: error, ...circumstances };
 }
 

@@ -211,7 +211,8 @@ export class DurableCalls {
       }
     };
     try {
-      return await this.#ctx.step(call.kind ?? 'model', attempt, { ...STEP_DEFAULTS, ...this.#options.modelStep, estimate });
+      const options = { ...STEP_DEFAULTS, ...this.#options.modelStep, estimate };
+      return (await this.#ctx.step(call.kind ?? 'model', attempt, options)) as T;
     } catch (error) {
       const { thrown, wasAborted } = restoreFailure(error, this.#sdk());
       if (wasAborted === true) call.onAborted?.();
@@ -222,6 +223,12 @@ export class DurableCalls {
   /** Makes every further model or tool call of this run throw the error. */
   failNextCall(error: Error): void {
     this.#tools.failure = error;
+  }
+
+  /** Makes the message a dead letter, whether the SDK passes the error to the model or the handler catches it. */
+  failMessage(error: Error): Error {
+    runServices(this.#ctx)?.execution.fail(error);
+    return error;
   }
 
   /** Makes one attempt at a model call, and charges it whether or not it succeeds. `isShown`: it writes to the stream. */

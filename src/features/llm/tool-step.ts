@@ -3,6 +3,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { isDeepStrictEqual } from 'node:util';
 import { errorMessage, getField, InvalidOptionError, type Json, SkeinError } from '../../core/kernel/index.ts';
 import type { AgentContext, Step, StepOptions } from '../fleet/engine/definition/context.ts';
+import { runServices } from '../fleet/engine/execution/context-services.ts';
 import { isFinal } from '../fleet/engine/failures.ts';
 import { parseToolValue } from '../fleet/engine/streams/model-messages.ts';
 import { NonRetryableError } from '../fleet/engine/open.ts';
@@ -207,7 +208,9 @@ export class ToolSteps {
       if (changes !== undefined) this.#trackerFor(context)?.restore(changes);
     } catch (cause) {
       const problem = `the changes of the tool ${name} to the run's context cannot be restored: ${errorMessage(cause)}`;
-      throw (this.failure = new NonRetryableError(problem, { cause }));
+      this.failure = new NonRetryableError(problem, { cause });
+      runServices(this.#ctx)?.execution.fail(this.failure);
+      throw this.failure;
     }
   }
 }

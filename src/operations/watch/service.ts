@@ -27,7 +27,7 @@ export function serviceStep<T>(
     if (isRefusal(error)) return new Error(error.message);
     throw error;
   };
-  return ctx.step(name, ({ signal }) => call(signal).catch(refusal), RETRY_FOREVER);
+  return ctx.step(name, ({ signal }) => call(signal).catch(refusal), RETRY_FOREVER) as Promise<T | Error>;
 }
 
 export function isRefusal(error: unknown): error is ForgeError {

@@ -145,6 +145,8 @@ export function watchFleet(options: WatchOptions): FleetDefinition {
     inputs: [Worked, Progressed],
     retention: { maxAgeMs: HISTORY_MS },
     keepOutputs: 1000,
+    // A call carries the ticket's state, which depends on the settings. Changing those must not make a dead letter of a merge.
+    strictReplay: false,
     onOutput: ({ message }) => onStatus?.(message.data as unknown as TicketStatus),
   });
   const open: FleetDefinition['open'] = async (openOptions) => {

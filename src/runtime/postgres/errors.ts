@@ -1,5 +1,6 @@
 /** Converts `pg` errors to a `StoreError` that names the cause. The codes `busy` and `full` mean that a retry may succeed. */
 import { errorMessage } from '../../core/kernel/index.ts';
+import { classifyOutage } from '../../core/kernel/outages.ts';
 import { StoreError } from '../../core/ports/index.ts';
 
 type Known = readonly [pattern: RegExp, code: StoreError['code'], what: string];
@@ -11,7 +12,8 @@ const DENIED = 'denied a permission: the user needs';
 
 /**
  * Patterns for the SQLSTATE or Node error code, followed by a space and the message. The first match wins. PgBouncer reports
- * everything as 08P01, and `pg` has no codes for its own errors.
+ * everything as 08P01, and `pg` has no codes for its own errors. `classifyOutage` decides what none of them matches. More is `busy`
+ * here than there, because Skein's own statements can always be repeated.
  */
 const KNOWN: readonly Known[] = [
   [
@@ -35,7 +37,7 @@ const KNOWN: readonly Known[] = [
   [CONNECTION_LIMIT, 'busy', 'is out of connections: raise its limit, or lower skein_pool_size in the URL'],
   [/^53/, 'busy', 'is out of connections or memory'],
   [/^25006 /, 'busy', 'is read-only: it may be a standby'],
-  [/^(08|57|40|55P03 |25P03 )/, 'busy', 'interrupted the request'],
+  [/^(08P01 |57|40|55P03 |25P03 )/, 'busy', 'interrupted the request'],
   [/^(SK001 |42883 .*require_erasures)/, 'busy', 'may have been restored'],
   [/^XX00[12] /, 'corrupt', 'reports damaged data'],
   [REFUSAL, 'failed', 'refused the data'],
@@ -43,7 +45,6 @@ const KNOWN: readonly Known[] = [
   [/^ENOENT /, 'failed', 'needs a file that does not exist'],
   [/^E[A-Z_]+ /, 'busy', 'cannot be reached: check that it runs, and its address'],
   [/^ .*does not support SSL/, 'failed', 'has no TLS, which sslmode or SKEIN_TLS_* requires: set ssl = on in the server'],
-  [/^ .*(connection terminated|timeout|not queryable|connection error|establishing an SSL)/i, 'busy', 'did not answer'],
 ];
 
 /** The database cannot be used at present. Other errors with the code `busy` mean that something is locked. */
@@ -60,7 +61,9 @@ export function isOutage(error: unknown): boolean {
 export function databaseError(server: string, cause: unknown): StoreError {
   if (cause instanceof StoreError) return cause;
   const text = codeAndMessage(cause);
-  const [, code, what] = KNOWN.find(([pattern]) => pattern.test(text)) ?? [null, 'failed' as const, 'failed'];
+  const otherwise =
+    classifyOutage(cause) === null ? ([null, 'failed', 'failed'] as const) : ([null, 'busy', 'did not answer'] as const);
+  const [, code, what] = KNOWN.find(([pattern]) => pattern.test(text)) ?? otherwise;
   const message = `PostgreSQL at ${server} ${what} (${errorMessage(cause) || text.trim()})`;
   if (code === 'busy') return new OutageError(message, cause);
   return new StoreError(code, message, { cause, isRefusal: REFUSAL.test(text) });

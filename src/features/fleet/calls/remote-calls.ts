@@ -7,6 +7,7 @@ import { CALL_AGENT } from '../engine/core/plan.ts';
 import { agent } from '../engine/open.ts';
 import type { Agent, AgentContext } from '../engine/index.ts';
 import { type Caller, callerFromContext } from '../memory/context-methods.ts';
+import { withGivenData } from '../engine/storage/data-hash.ts';
 import { withWork } from '../engine/execution/work-ids.ts';
 
 /** How long a shard may take to answer. */
@@ -37,23 +38,27 @@ export function callMethods(
 ): Pick<AgentContext, 'call' | 'callAll'> {
   const { call, callAll } = ctx;
   const isRemote = (contract: unknown): boolean => isContract(contract) && !offered.has(contract.type);
-  const wrap = ({ type, parse }: Contract, data: unknown): DataOf<typeof RemoteCall> => ({
-    caller: address,
-    type,
-    data: parse(data, `the request for ${type}`),
-  });
+  const wrap = ({ type }: Contract, data: unknown): DataOf<typeof RemoteCall> => ({ caller: address, type, data });
+  const accept = (contract: Contract, data: unknown): DataOf<typeof RemoteCall> =>
+    wrap(contract, contract.parse(data, `the request for ${contract.type}`));
   const unwrap = ({ type, result }: Contract, value: unknown): never =>
     (result === null ? value : result.parse(value, `the result of ${type}`)) as never;
   return {
     call: async (contract, data) =>
       isRemote(contract)
-        ? unwrap(contract, await call(withWork(RemoteCall, { carries: contract }), wrap(contract, data)))
+        ? unwrap(
+            contract,
+            await call(withWork(RemoteCall, { carries: contract }), withGivenData(accept(contract, data), wrap(contract, data))),
+          )
         : call(contract, data),
     async callAll(contract, requests, options) {
       if (!isRemote(contract) || !Array.isArray(requests)) return callAll(contract, requests, options);
       const results = await callAll(
         withWork(RemoteCall, { carries: contract }),
-        requests.map((data) => wrap(contract, data)),
+        withGivenData(
+          requests.map((data) => accept(contract, data)),
+          requests.map((data) => wrap(contract, data)),
+        ),
         options,
       );
       return results.map((value) => unwrap(contract, value));

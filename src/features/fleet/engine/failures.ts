@@ -16,6 +16,7 @@ import {
   SkeinError,
   TimeoutError,
 } from '../../../core/kernel/index.ts';
+import { classifyOutage, type Outage } from '../../../core/kernel/outages.ts';
 import { truncate } from '../../../core/kernel/truncate.ts';
 import { ActivityError } from '../../../runtime/embedded/activity.ts';
 import { retryAfterMs } from '../../../runtime/embedded/retry-after.ts';
@@ -35,6 +36,7 @@ const FINAL_CODES: ReadonlySet<unknown> = new Set(['non-retryable', 'blob-missin
 const UNSTORED_FIELDS: ReadonlySet<string> = new Set(['cause', 'config', 'message', 'options', 'request', 'response', 'stack']);
 
 export { NonRetryableError };
+export { httpStatus } from '../../../core/kernel/outages.ts';
 
 /** A class that extends `Error`. */
 export type ErrorClass = Function & { readonly prototype: Error };
@@ -94,42 +96,19 @@ export function isFinal(thrown: unknown): boolean {
   }
 }
 
-const OUTAGE_CODES: ReadonlySet<unknown> = new Set(['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN', 429, 503, 529]);
-/** The HTTP status in the fields of the common clients, of the error or else of its causes. */
-export function httpStatus(thrown: unknown, causes: number = CAUSES_MAX): number | undefined {
-  if (typeof thrown !== 'object' || thrown === null) return undefined;
-  try {
-    const { status, statusCode, response, $metadata, cause } = thrown as Partial<ServiceError>;
-    const found = [statusCode, status, response?.status, response?.statusCode, $metadata?.httpStatusCode].find(
-      (value) => typeof value === 'number' && value >= 100 && value <= 599,
-    );
-    return (found as number | undefined) ?? (causes > 0 ? httpStatus(cause, causes - 1) : undefined);
-  } catch {
-    return undefined;
-  }
+/** The errors of which more is known than their fields show: those of `asOutage`, and those that `errorFrom` has rebuilt. */
+const knownOutages = new WeakMap<object, Outage | null>();
+
+/** Whether the error, or one that it wraps, shows that a service is down and did nothing. */
+export function showsOutage(thrown: unknown): boolean {
+  const outage = classifyOutage(thrown, knownOutages);
+  return outage === 'unconnected' || outage === 'unavailable';
 }
 
-/** For each error that `errorFrom` has rebuilt: whether its step has found it to be an outage. */
-const storedOutages = new WeakMap<object, boolean>();
-
-/** Whether the error or one of its causes shows that a service did nothing. It reads the fields of the common HTTP clients. */
-export function showsOutage(thrown: unknown, causes: number = CAUSES_MAX): boolean {
-  if (typeof thrown !== 'object' || thrown === null) return false;
-  if (storedOutages.has(thrown)) return storedOutages.get(thrown)!;
-  try {
-    const { code, status, statusCode, response, $metadata, cause, errors } = thrown as Partial<ServiceError>;
-    const codes = [code, status, statusCode, response?.status, response?.statusCode, $metadata?.httpStatusCode];
-    if (codes.some((value) => OUTAGE_CODES.has(value))) return true;
-    const inner = cause === undefined && Array.isArray(errors) ? errors : [cause];
-    return causes > 0 && inner.length > 0 && inner.every((error) => showsOutage(error, causes - 1));
-  } catch {
-    return false; // a getter threw
-  }
-}
-
-interface ServiceError extends Record<'code' | 'status' | 'statusCode' | 'cause' | 'errors', unknown> {
-  readonly response: Partial<ServiceError> | null;
-  readonly $metadata: { readonly httpStatusCode?: unknown } | null;
+/** Marks what was thrown as an outage, whatever its fields are. */
+export function asOutage<E>(thrown: E): E {
+  if (typeof thrown === 'object' && thrown !== null) knownOutages.set(thrown, 'unavailable');
+  return thrown;
 }
 
 /** Errors of Skein's own storage that occurred inside one of Skein's built-in steps. */
@@ -288,7 +267,7 @@ export function errorFrom(stored: StoredError, listed: readonly ErrorClass[] = [
   }
 
   if (stack !== undefined) error.stack = stack;
-  storedOutages.set(error, stored.isOutage === true);
+  knownOutages.set(error, stored.isOutage === true ? 'unavailable' : null);
   if (stored.detail !== undefined) details.set(error, stored.detail);
   if (className !== undefined) originalClassNames.set(error, className);
   return wasFinal === true ? asFinal(error) : error;

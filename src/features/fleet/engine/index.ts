@@ -27,6 +27,7 @@ export type {
   SpendReport,
   Step,
   StepOptions,
+  StepResult,
 } from './definition/context.ts';
 export type { Backoff } from './definition/retry-options.ts';
 export { decodeValue, encodeValue, readableValue } from './storage/values.ts';

@@ -3,6 +3,7 @@ import { canonicalJson, type Json, sha256Hex } from '../../../core/kernel/index.
 import { recordValue } from '../../../core/ports/tables.ts';
 import { decodeValue } from '../engine/storage/values.ts';
 import { FLOW_ACTOR, INSTANCE_TABLE, STATE_TABLE, stateOwner, type StatePart, statePrefix } from '../engine/core/index.ts';
+import { readCurrentState, type StateDefinition } from '../engine/storage/handler-state.ts';
 import { readState } from '../engine/storage/state-text.ts';
 import type { PoolRecord } from '../shards/instance-types.ts';
 import type { FleetSource } from './source.ts';
@@ -16,6 +17,8 @@ export interface AgentState {
   /** A hash that changes whenever the state does. */
   readonly version: string;
   load(): Promise<unknown>;
+  /** Reads it as a handler of an agent with this definition would get it. */
+  loadFor(definition: StateDefinition): Promise<unknown>;
 }
 
 /** Lists all states of an agent or, with `key`, the state of that ordering key. */
@@ -41,6 +44,7 @@ export async function listStates({ partitions }: FleetSource, agent: string, key
       key: key ?? (encodedKey === '' || encodedKey.startsWith('#') ? null : (JSON.parse(encodedKey) as Json)),
       version: sha256Hex(JSON.stringify([agent, encodedKey, parts])),
       load: async () => decodeValue(JSON.parse((await readState(partition.blobs, parts, `a state of ${agent}`)).text!) as Json),
+      loadFor: async (definition) => (await readCurrentState(definition, parts, partition.blobs)).value,
     }));
   });
   return (await Promise.all(found)).flat();

@@ -3,8 +3,7 @@
  * that the lint rule cannot see, such as an imported function.
  *
  * - The variables that a stored step uses must have the values that they had when it ran.
- * - Under `strictReplay`, a handler that returns is replayed once more, and must commit the same. Other fleets get no extra run,
- * because their tests may count the runs.
+ * - Unless `strictReplay` is false, a handler that returns is replayed once more, and must commit the same.
  */
 import { types } from 'node:util';
 import { capturedValues, isInspectorAvailable } from '../engine/inference.ts';

@@ -72,5 +72,5 @@ export async function adoptTurns<Item>(
       copies.push({ id, messageId: page.messageId, items: isRebuilt ? toItems(page.messages, sdk) : turn.items, isKept: true });
     }
     return copies;
-  });
+  }) as Promise<Turn<Item>[]>;
 }

@@ -6,7 +6,6 @@ import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import type { Model, ModelRequest, ModelResponse, StreamEvent } from '@openai/agents';
 import { NonDeterminismError } from '../../../core/kernel/index.ts';
 import type { Step } from '../../fleet/engine/definition/context.ts';
-import { asFinal } from '../../fleet/engine/failures.ts';
 import { runningStep } from '../../fleet/engine/operations/step-runner.ts';
 import type { ModelUsage } from '../../fleet/engine/definition/usage.ts';
 import type { ModelAttempt } from '../durable-calls.ts';
@@ -83,7 +82,9 @@ export function durableModel(scope: RunScope, named: NamedModel, before: () => P
     };
     try {
       const stored = await callModel(scope, named, request, undefined, run);
-      if (stored.conversationId !== undefined && stored.conversationId !== conversationId) throw changedConversation();
+      if (stored.conversationId !== undefined && stored.conversationId !== conversationId) {
+        throw scope.calls.failMessage(changedConversation());
+      }
       scope.answerPart = stored.part;
       scope.modelFailure = undefined;
       return stored;
@@ -169,7 +170,7 @@ function callModel<T extends Response>(
 function changedConversation(): Error {
   const problem =
     'a stored model call belongs to another conversationId than in this replay; create the conversation in ctx.step';
-  return asFinal(new NonDeterminismError(`NonDeterminismError: ${problem}`));
+  return new NonDeterminismError(`NonDeterminismError: ${problem}`);
 }
 
 async function readStream(

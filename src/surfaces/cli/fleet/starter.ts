@@ -36,7 +36,6 @@ const assistant = agent('assistant', { offers: [Ask] }, async ({ question }, ctx
 export default fleet({
   name: 'app',
   agents: [assistant],
-  strictReplay: true, // a handler that runs again with other data fails instead of getting a stale result
   retention: { maxAgeMs: 30 * 24 * 3_600_000 }, // deletes the history after 30 days; state and memories stay
 });
 `;

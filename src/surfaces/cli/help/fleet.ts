@@ -118,7 +118,7 @@ export const FLEET: Commands = {
     flags: {
       check: {
         type: 'boolean',
-        help: 'Do not run it: test the open messages against this code, and exit with 1 if one would fail',
+        help: 'Do not run it: test the open messages and stored states against this code, and exit with 1 if one would fail',
       },
       watch: { type: 'boolean', help: 'Reload when the file, one that it imports or a linked package changes' },
       ...ENV_FILE,

@@ -30,7 +30,7 @@ async function sendAndWait(flow) {
 }
 
 describe('a replayed handler that passes other data to a call than it did originally', () => {
-  it('causes one warning with the source line, also after a restart, and gets the stored result', async () => {
+  it('with strictReplay: false causes one warning with the source line, and gets the stored result', async () => {
     const [warnings, { open }, data] = [collectWarnings(), flowHome(), { value: 'eur' }];
     const agents = [calling(data), rate];
     const first = await open({ agents });
@@ -38,7 +38,7 @@ describe('a replayed handler that passes other data to a call than it did origin
     await first.close();
     expect(warnings()).toEqual([]);
     data.value = 'jpy';
-    const flow = await open({ agents });
+    const flow = await open({ agents, strictReplay: false });
     await flow.signal(id, 'go');
     expect(await flow.result(id)).toBe('eur');
     const second = await sendAndWait(flow);
@@ -51,9 +51,9 @@ describe('a replayed handler that passes other data to a call than it did origin
   it.each([
     ['continues once the data is the same again', 'eur', undefined],
     ['sends the new data when retried from the call', 'jpy', { from: Rate.type }],
-  ])('leaves a dead letter under strictReplay, which %s', async (_, value, how) => {
+  ])('leaves a dead letter, which %s', async (_, value, how) => {
     const data = { value: 'eur' };
-    const flow = await flowHome().open({ agents: [calling(data), rate], strictReplay: true });
+    const flow = await flowHome().open({ agents: [calling(data), rate] });
     const id = await sendAndWait(flow);
     data.value = 'jpy';
     await flow.signal(id, 'go');
@@ -66,7 +66,7 @@ describe('a replayed handler that passes other data to a call than it did origin
 
   it('is accepted if an earlier release stored the call without a hash of its data', async () => {
     const [{ open, home }, data] = [flowHome(), { value: 'eur' }];
-    const options = { agents: [calling(data), rate], strictReplay: true };
+    const options = { agents: [calling(data), rate] };
     const first = await open(options);
     const id = await sendAndWait(first);
     await first.close();
@@ -82,7 +82,7 @@ describe('a replayed handler that passes other data to a call than it did origin
     expect(await flow.result(id)).toBe('eur');
   });
 
-  it('still runs its ctx.onAbort compensations under strictReplay when its message is cancelled', async () => {
+  it('still runs its ctx.onAbort compensations when its message is cancelled', async () => {
     collectWarnings();
     const state = { value: 'eur', isUndone: false };
     const handler = async (_, ctx) => {
@@ -90,7 +90,7 @@ describe('a replayed handler that passes other data to a call than it did origin
       ctx.onAbort('undo', () => void (state.isUndone = true));
       await ctx.waitForSignal('go');
     };
-    const flow = await flowHome().open({ agents: [work(handler), rate], strictReplay: true });
+    const flow = await flowHome().open({ agents: [work(handler), rate] });
     const id = await sendAndWait(flow);
     state.value = 'jpy';
     await flow.cancel(id);
@@ -106,14 +106,14 @@ describe('a replayed handler that passes other data to a call than it did origin
     collectWarnings();
     let runs = 0;
     const handler = async (_, ctx) => void [await operation(ctx, ++runs), await ctx.sleep(1000)];
-    const [run] = await simulate(handler, {}, undefined, { faults: false, onCall: () => null });
+    const [run] = await simulate(handler, { strictReplay: false }, undefined, { faults: false, onCall: () => null });
     expect(run.replayDifferences).toEqual([expect.stringMatching(`replay-data.test.ts:\\d+: agent work replays "?${name} `)]);
   });
 
   it('may send corrected data when the dead letter of a failed call is retried', async () => {
     const data = { value: 'bad' };
     const picky = agent('rate', { offers: [Rate] }, (one) => (one === 'bad' ? Promise.reject(new NonRetryableError('no')) : one));
-    const flow = await flowHome().open({ agents: [work((_, ctx) => ctx.call(Rate, data.value)), picky], strictReplay: true });
+    const flow = await flowHome().open({ agents: [work((_, ctx) => ctx.call(Rate, data.value)), picky] });
     const { id } = await flow.send(Job, null);
     await expect(flow.result(id)).rejects.toThrow('no');
     data.value = 'eur';
@@ -156,11 +156,14 @@ describe('simulateFleet', () => {
     return 'shipped';
   };
 
-  it('reports a step that captures a variable whose value differs in a replay, without extra runs of the handler', async () => {
+  it('with strictReplay: false reports a step whose variable differs in a replay, without extra runs of the handler', async () => {
     const warnings = collectWarnings();
     const handler = shipping();
     let runs = 0;
-    const all = await simulate((data, ctx) => (runs++, handler(data, ctx)), {}, undefined, { seeds: 2, faults: false });
+    const all = await simulate((data, ctx) => (runs++, handler(data, ctx)), { strictReplay: false }, undefined, {
+      seeds: 2,
+      faults: false,
+    });
     const text = expect.stringContaining(
       `${lineOf(import.meta, 'B')}: agent work replays step "reserve" with another value of order`,
     );
@@ -172,16 +175,16 @@ describe('simulateFleet', () => {
     expect(runs).toBe(4);
   });
 
-  it('fails under strictReplay if a step captures a variable whose value differs in a replay', async () => {
-    await expect(simulate(shipping(), { strictReplay: true })).rejects.toMatchObject({
+  it('fails if a step captures a variable whose value differs in a replay', async () => {
+    await expect(simulate(shipping())).rejects.toMatchObject({
       code: 'scenario-failed',
       cause: { name: 'NonDeterminismError', message: expect.stringContaining(lineOf(import.meta, 'B')) },
     });
   });
 
-  it('replays a handler that never waits under strictReplay, and compares its outcome', async () => {
+  it('replays a handler that never waits, and compares its outcome', async () => {
     const handler = async (_, ctx) => (await ctx.step('greet', () => 'hello')) + newId();
-    await expect(simulate(handler, { strictReplay: true })).rejects.toThrow('agent work changes its result when it is replayed');
+    await expect(simulate(handler)).rejects.toThrow('agent work changes its result when it is replayed');
   });
 
   it("reports no nondeterminism when a retried ctx.map item's steps read ctx.attempt and ctx.uuid()", async () => {
@@ -193,7 +196,7 @@ describe('simulateFleet', () => {
         await ctx.step('attempt', () => attempt);
         return ctx.step('flaky', () => (failures++ === 0 ? Promise.reject(new Error('down')) : 'done'));
       });
-    const [run] = await simulate(handler, { strictReplay: true });
+    const [run] = await simulate(handler);
     expect(run.value).toEqual(['done']);
     expect(failures).toBe(2);
   });
@@ -217,7 +220,7 @@ describe('simulateFleet', () => {
       await ctx.sleep(1000);
       return ctx.call(Rate, { id, total });
     };
-    const runs = await simulate(handler, { strictReplay: true }, undefined, { seeds: 8 });
+    const runs = await simulate(handler, {}, undefined, { seeds: 8 });
     expect(runs.map(({ value }) => value.total)).toEqual(Array(8).fill(3));
     expect(warnings()).toEqual([]);
   });

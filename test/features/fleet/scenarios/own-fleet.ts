@@ -136,6 +136,77 @@ export function ownFleetScenarios(newPlace) {
     expect(await check(`if (ctx.patched('fraud')) ${step}`)).toMatchObject({ code: 0, open: 1, failing: [] });
   });
 
+  it('gives stored state the fields that a deploy adds, and skein up --check reads it with the new schema', async () => {
+    const place = await newPlace();
+    const keep = ({ n }, ctx) => (n === undefined ? ctx.state : (ctx.setState(n), null));
+    const before = await place.open(apps(keep, { state: { spent: 0, trial: true } }));
+    await before.call(Job, { key: 'ann', n: { spent: 100 } });
+    const check = async (spent) => {
+      const source = `${PRELUDE}
+        const stateSchema = Type.Object({ spent: Type.Number({ maximum: ${spent} }), limit: Type.Number() });
+        const state = { spent: 0, trial: true, limit: 500 };
+        export default fleet({ name: 'apps', agents: [agent('job', { offers: [Job], state, stateSchema }, () => null)] });`;
+      const { code, out } = await runCli(['up', place.write(source), '--check', ...place.flags]);
+      return { code, ...JSON.parse(out).states };
+    };
+    expect(await check(100)).toEqual({
+      code: 0,
+      stored: 1,
+      failing: [],
+      lacking: [{ agent: 'job', field: '/trial', states: 1 }],
+    });
+    expect(await check(99)).toMatchObject({ code: 1, failing: [{ key: 'ann', error: expect.stringContaining('/spent') }] });
+    await before.close();
+
+    const after = await place.open(apps(keep, { state: { spent: 0, trial: true, limit: 500 } }));
+    expect(await after.call(Job, { key: 'ann' })).toEqual({ spent: 100, limit: 500 });
+  });
+
+  it('skein up --check finds a stored call with other data, or with a result that the contract rejects', async () => {
+    const place = await newPlace();
+    const Quote = defineContract('quote', Type.String(), { result: Type.Object({ usd: Type.Number() }) });
+    const buy = async (_, ctx) => [await ctx.call(Quote, 'tea'), await ctx.waitForSignal('ship')];
+    const agents = [agent('job', { offers: [Job] }, buy), agent('quote', { offers: [Quote] }, () => ({ usd: 4 }))];
+    const app = await place.open(fleet({ name: 'apps', agents }));
+    const { id } = await app.send(Job, {});
+    await expect.poll(async () => (await app.describe(id)).waitsFor, { timeout: 30_000 }).toMatchObject([{ kind: 'signal' }]);
+    const check = async (item, field) => {
+      const source = `${PRELUDE}
+        const Quote = defineContract('quote', Type.String(), { result: Type.Object({ ${field}: Type.Number() }) });
+        const buy = async (_, ctx) => [await ctx.call(Quote, '${item}'), await ctx.waitForSignal('ship')];
+        const agents = [agent('job', { offers: [Job] }, buy), agent('quote', { offers: [Quote] }, () => null)];
+        export default fleet({ name: 'apps', agents });`;
+      const { out } = await runCli(['up', place.write(source), '--check', ...place.flags]);
+      return JSON.parse(out).failing.map(({ error }) => error);
+    };
+    expect(await check('tea', 'usd')).toEqual([]);
+    expect(await check('pot', 'usd')).toEqual([expect.stringContaining('with other data')]);
+    expect(await check('tea', 'amount')).toEqual([expect.stringContaining('the stored result of app.event.quote.v1 violates')]);
+  });
+
+  it("restores a listed error class, and does not let a caller catch its callee's mismatch", async () => {
+    class Declined extends Error {}
+    let name = 'charge';
+    const charge = async (_, ctx) => {
+      const decline = () => Promise.reject(new Declined());
+      const isListed = await ctx.step(name, decline, { shouldRetry: () => false }).catch((error) => error instanceof Declined);
+      name = 'renamed';
+      await ctx.sleep(1);
+      return isListed;
+    };
+    const agents = [
+      agent('job', { offers: [Job] }, (_, ctx) => ctx.call(Count, { key: 'other' }).catch(() => 'caught')),
+      agent('count', { offers: [Count] }, charge),
+    ];
+    const app = await (await newPlace()).open(fleet({ name: 'apps', agents, errors: [Declined] }));
+    const { id } = await app.send(Job, { key: 'k' });
+    await expect(app.result(id)).rejects.toThrow('was stored as step "charge"');
+
+    name = 'charge';
+    await app.retry((await app.deadLetters()).find(({ type }) => type === Job.type).key);
+    expect(await app.result(id)).toBe(true);
+  });
+
   describe(`under ${KILLS} kill -9`, () => {
     let outcome = null;
     const killed = () => (outcome ??= runAndKill());

@@ -18,6 +18,57 @@ export type { Duration };
 /** What may be passed for a contract: its data, in which fields with a default may be missing. */
 export type Sendable<C> = C extends Contract<infer T, unknown, infer I> ? T | I : never;
 
+/** The types that are stored as they are. */
+type Storable =
+  | string
+  | number
+  | boolean
+  | bigint
+  | null
+  | undefined
+  | void
+  | Date
+  | Error
+  | RegExp
+  | URL
+  | ArrayBuffer
+  | ArrayBufferView;
+
+/** Whether `T` has a function, and so a method, within a few levels. */
+type HasFunction<T, Depth extends readonly unknown[] = []> = T extends Storable
+  ? false
+  : T extends Function
+    ? true
+    : Depth['length'] extends 6
+      ? false
+      : T extends ReadonlyMap<infer K, infer V>
+        ? HasFunction<K | V, [...Depth, 0]>
+        : T extends ReadonlySet<infer V> | readonly (infer V)[]
+          ? HasFunction<V, [...Depth, 0]>
+          : T extends object
+            ? { [K in keyof T]-?: 0 extends 1 & T[K] ? false : HasFunction<T[K], [...Depth, 0]> }[keyof T]
+            : false;
+
+/**
+ * What a step resolves with if its function returns `T`. An instance of a class becomes the result of its `toJSON`, or else a plain
+ * object without methods. Any other type stays as it is.
+ */
+export type StepResult<T> = unknown extends T ? T : true extends HasFunction<T> ? Converted<T> : T;
+
+type Converted<T> = T extends Storable
+  ? T
+  : T extends Function
+    ? null
+    : T extends ReadonlyMap<infer K, infer V>
+      ? Map<StepResult<K>, StepResult<V>>
+      : T extends ReadonlySet<infer V>
+        ? Set<StepResult<V>>
+        : T extends readonly unknown[]
+          ? { [K in keyof T]: StepResult<T[K]> }
+          : T extends { toJSON(...parameters: never): infer J }
+            ? StepResult<J>
+            : { [K in keyof T as 0 extends 1 & T[K] ? K : [T[K]] extends [Function | undefined] ? never : K]: StepResult<T[K]> };
+
 /** The argument of a step's function. */
 export interface Step {
   /** The same whenever this step of this message runs. Pass it to external services so that they can drop duplicates. */
@@ -151,14 +202,14 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
   readonly setState: (state: M | null) => void;
   /**
    * Runs a function once and stores its result: JSON, `Date`, `Map`, `Set`, `bigint`, bytes or `Error`. Resolves when the result
-   * is durable.
+   * is durable. An instance of a class is converted to data, in the first run too: see `StepResult`.
    *
    * If the function throws, so does the step. The next attempt runs it again, unless the handler caught the error and went on.
    *
    * @example
    * const draft = await ctx.step('draft', ({ signal }) => askModel(ticket.text, { signal }));
    */
-  readonly step: <T>(name: string, run: (step: Step) => T | PromiseLike<T>, options?: StepOptions) => Promise<T>;
+  readonly step: <T>(name: string, run: (step: Step) => T | PromiseLike<T>, options?: StepOptions) => Promise<StepResult<T>>;
   /**
    * A step that commits exactly once with the application's tables. `run` gets a client of the pool inside a transaction, which
    * also stores the step's result. If `run` throws, the transaction is rolled back.
@@ -173,7 +224,7 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
     name: string,
     run: (client: C, step: Step) => T | PromiseLike<T>,
     options?: StepOptions,
-  ) => Promise<T>;
+  ) => Promise<StepResult<T>>;
   /**
    * Registers a compensation, which undoes earlier work. If the message is cancelled, its compensations run as steps, in reverse
    * order, after the calls that it made have stopped.

@@ -111,7 +111,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
   const owner = `flow ${name}`;
   const agents = planAgents(options);
   const plan: FlowPlan = { agents: agents.map((one) => one.plan), inputs: [...inputs], outputs: [...outputs] };
-  lintHandlers(options.agents);
+  lintHandlers(options.agents, options.errors ?? []);
 
   const allContracts = [...plan.inputs, ...plan.outputs, ...plan.agents.flatMap((one) => [...one.inputs, ...one.outputs])];
   warnOfTtlMax(allContracts);

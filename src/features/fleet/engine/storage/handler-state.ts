@@ -102,13 +102,13 @@ export class HandlerState {
   }
 
   async #change(blobs: Blobs, before: StoredState, encoded: Json): Promise<StateChange> {
-    const { name, initial } = this.#definition;
+    const { name } = this.#definition;
     const { index, part } = await stateChange(blobs, before, encoded, name);
     if (part === undefined) return { index };
     const state = decodeValue(encoded);
     if (!isPlainObject(state)) return { index, part };
 
-    const lacks = findMissingFields(state, decodeValue(initial)).map(({ path }) => path);
+    const lacks = missingFields(this.#definition, state);
     return { index, part: { ...part, lacks: await storePayload(blobs, lacks, name) } };
   }
 }
@@ -152,6 +152,11 @@ export async function readCurrentState(
     const advice = 'make stateSchema accept or convert the stored state, and retry the dead letter';
     throw asFinal(new InvalidDataError(`${errorMessage(cause)}; ${advice}`, { cause }));
   }
+}
+
+/** The JSON Pointers of the fields of the initial state that a state lacks. */
+export function missingFields({ initial }: StateDefinition, state: unknown): string[] {
+  return findMissingFields(state, decodeValue(initial)).map(({ path }) => path);
 }
 
 interface MissingField {

@@ -1,5 +1,6 @@
 /**
- * Finds direct uses of the clock, randomness and timers in the text of a handler, in code that runs again at each replay.
+ * Finds direct uses of the clock, randomness and timers in the text of a handler, in code that runs again at each replay. It also
+ * finds the classes against which the handler tests the error of a step.
  *
  * A nested function may run inside a step: as the step's function, a compensation or a tool. It is therefore scanned only if it
  * is certain to run with the code around it, or starts an operation itself, which a step cannot do.
@@ -10,6 +11,13 @@ export interface UnstableUse {
   /** What is used, such as `Date.now()`. */
   readonly name: string;
   readonly kind: 'clock' | 'random' | 'timer';
+  /** Its offset in the handler's text. */
+  readonly offset: number;
+}
+
+export interface TestedClass {
+  /** The name after `instanceof`, without its namespace. */
+  readonly name: string;
   /** Its offset in the handler's text. */
   readonly offset: number;
 }
@@ -32,11 +40,17 @@ const CALLS_IN_PLACE =
 /** The members of the context that store nothing for a replay. Any other use of the context may start an operation. */
 const NOT_OPERATION =
   /^(?:emit|say|state|setState|memory|remember|message|now|attempt|idempotencyKey|signal|runtime|random|uuid|spend|write|setStatus|setAttributes|learn|busy|onExit)$/;
+const STEP = /^(?:step|transaction)$/;
 const OPERATION = /^(?:step|sleep|waitForSignal|call|callAll)$/;
 
 /** Returns nothing for a handler that has no operation, because it is never replayed. */
 export function findUnstableUses(source: string): UnstableUse[] {
   return SUSPECT.test(source) ? new HandlerScan(source).uses() : [];
+}
+
+/** The classes that a `catch` clause or `catch` method around a step tests its error against with `instanceof`. */
+export function findTestedClasses(source: string): TestedClass[] {
+  return source.includes('instanceof') && source.includes('catch') ? new HandlerScan(source).testedClasses() : [];
 }
 
 class HandlerScan {
@@ -71,6 +85,44 @@ class HandlerScan {
       if (use !== null) uses.push({ ...use, offset: this.#tokens[index]!.offset });
     }
     return uses;
+  }
+
+  testedClasses(): TestedClass[] {
+    const handler = this.#functions[0];
+    if (handler === undefined || !this.#mayStartOperation(handler)) return [];
+    return this.#tokens.flatMap(({ text }, index) =>
+      text === 'catch' && this.#text(index + 1) === '(' ? this.#testedInCatch(index) : [],
+    );
+  }
+
+  #testedInCatch(keyword: number): TestedClass[] {
+    const isMethod = this.#isMember(keyword);
+    const guarded = isMethod ? this.#chainStart(keyword) : this.#tokens[keyword - 1]!.opener;
+    let hasStep = false;
+    for (let index = guarded; index < keyword; index++) hasStep ||= STEP.test(this.#calledMember(index) ?? '');
+    if (!hasStep) return [];
+
+    let parameter = keyword + 2;
+    while (/^(?:async|function|\()$/.test(this.#text(parameter))) parameter += 1;
+    const afterParameters = this.#tokens[keyword + 1]!.closer ?? keyword;
+    const end = isMethod ? afterParameters : (this.#tokens[afterParameters + 1]?.closer ?? keyword);
+
+    const tested: TestedClass[] = [];
+    for (let index = parameter + 1; index < end; index++) {
+      const isError = this.#text(index - 1) === this.#text(parameter) && !this.#isMember(index - 1);
+      if (this.#text(index) !== 'instanceof' || !isError) continue;
+      let last = index + 1;
+      while (this.#isMember(last + 2)) last += 2;
+      if (this.#tokens[last]?.isName === true) tested.push({ name: this.#text(last), offset: this.#tokens[index]!.offset });
+    }
+    return tested;
+  }
+
+  /** The first token of a chain of members and calls, such as `ctx.step(...).then(...).catch`. */
+  #chainStart(member: number): number {
+    let start = member;
+    while (this.#isMember(start)) start = this.#text(start - 2) === ')' ? this.#tokens[start - 2]!.opener - 1 : start - 2;
+    return start;
   }
 
   /** Also collects the names of the context. */

@@ -7,11 +7,19 @@
  */
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import type { EventEmitter } from 'node:events';
-import { canonicalJson, checkArgument, InvalidOptionError, is, type Json, sha256Hex } from '../../../../core/kernel/index.ts';
+import {
+  canonicalJson,
+  checkArgument,
+  getField,
+  InvalidOptionError,
+  is,
+  type Json,
+  sha256Hex,
+} from '../../../../core/kernel/index.ts';
 import { userHash } from '../../../../core/protocol/user-key.ts';
 import type { FlowMessage } from '../core/index.ts';
 import type { AgentRuntime, Step } from '../definition/context.ts';
-import { asFinal, NonRetryableError } from '../failures.ts';
+import { asFinal, asOutage, NonRetryableError } from '../failures.ts';
 import { decodeValue, encodeResult } from '../storage/values.ts';
 import { type TransactionOwner, TransactionTable } from './transaction-table.ts';
 import type { PostgresClient, PostgresPool } from './types.ts';
@@ -62,8 +70,11 @@ export function transactionStep<C extends PostgresClient, T>(options: Transactio
     async run(step) {
       key = sha256Hex(`${owner.fleet} ${step.idempotencyKey}`);
       const secret = Buffer.from(sha256Hex(`${step.idempotencyKey} ${canonicalJson(message.data)}`), 'hex');
-      const database = await table.open();
-      const [earlier, isNoted] = await Promise.all([table.find(key), user === null || options.noteDatabase(database)]);
+      const database = await table.open().catch(throwLookupFailure);
+      const [earlier, isNoted] = await Promise.all([
+        table.find(key).catch(throwLookupFailure),
+        user === null || options.noteDatabase(database),
+      ]);
       if (!isNoted) throw new Error("the transaction did not start, because the fleet's store is unavailable");
       if (earlier !== undefined) return readResult(earlier.result, secret) as T;
 
@@ -95,13 +106,24 @@ export function transactionStep<C extends PostgresClient, T>(options: Transactio
   };
 }
 
+/** `pool.query` connects too. A statement that the server has refused has the severity `ERROR`, and a failure to connect has not. */
+function throwLookupFailure(error: unknown): never {
+  throw getField(error, 'severity') === 'ERROR' ? error : asOutage(error);
+}
+
 /** Commits what `work` has begun. An abort closes the connection, so that the locks of a hanging function are released. */
 async function withClient<C extends PostgresClient, T>(
   pool: PostgresPool<C>,
   signal: AbortSignal,
   work: (client: C) => Promise<T>,
 ): Promise<T> {
-  const client = (await pool.connect()) as C & PooledClient;
+  let client: C & PooledClient;
+  try {
+    client = (await pool.connect()) as C & PooledClient;
+  } catch (error) {
+    throw asOutage(error);
+  }
+
   let isReleased = false;
   const release = (isBroken: boolean): void => {
     if (isReleased) return;
