@@ -125,6 +125,29 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a fleet inside an applic
       expect(await rows()).toHaveLength(2);
     });
 
+    it.each(['query', 'connect'])(
+      'outlasts more failures of pool.%s than it has attempts, whatever the error is',
+      async (method) => {
+        let failures = 0;
+        const closed = (pool) => ({
+          query: (...query) => pool.query(...query),
+          connect: () => pool.connect(),
+          [method]: (...query) => (failures++ < 5 ? Promise.reject(new Error('the proxy is busy')) : pool[method](...query)),
+        });
+        let unreliable;
+        const stock = await open(({ pool, take }, ctx) => ctx.transaction((unreliable ??= closed(pool)), 'take', take));
+        expect(await stock.app.call(Order, { user: 'ann' })).toBe(9);
+      },
+    );
+
+    it("stores the driver's result as data", async () => {
+      const { app } = await open(async ({ pool }, ctx) => {
+        const { rowCount, rows } = await ctx.transaction(pool, 'now', (client) => client.query('SELECT now() AS at'));
+        return [rowCount, rows[0].at instanceof Date];
+      });
+      expect(await app.call(Order, { user: 'ann' })).toEqual([1, true]);
+    });
+
     it('marks a row that a crash left unmarked when its handler returns', async () => {
       const stock = await open(({ pool, take }, ctx) => ctx.transaction(pool, 'take', take).then(() => ctx.waitForSignal('go')));
       const { id } = await stock.app.send(Order, { user: 'ann' });

@@ -76,8 +76,9 @@ export interface SharedFlowOptions extends Pick<HostOptions, 'rules' | 'onAlert'
   /** How long `result` can return the result of a finished input, in milliseconds, or `Infinity`. Default: one day. */
   readonly keepResultsMs?: number;
   /**
-   * Makes a message a dead letter if its handler replays a call with other data than it was stored with, and makes
-   * `simulateFleet` fail on any difference between a run and its replay. `false` gives a warning instead. Default: true.
+   * By default, a message becomes a dead letter if its handler replays a call with other data than it was stored with. With
+   * `false`, the handler gets the stored result, with a warning. With `true`, `simulateFleet` also fails if a variable of a stored
+   * step differs.
    */
   readonly strictReplay?: boolean;
   /**

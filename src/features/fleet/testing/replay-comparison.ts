@@ -2,7 +2,8 @@
  * Compares the replays of handlers in one simulation with their earlier runs. That finds a clock, a random number or I/O in code
  * that the lint rule cannot see, such as an imported function.
  *
- * - The variables that a stored step uses must have the values that they had when it ran.
+ * - The variables that a stored step uses must have the values that they had when it ran. A correct handler can break
+ * this rule, so a difference is a warning unless the program has set `strictReplay` to true.
  * - Unless `strictReplay` is false, a handler that returns is replayed once more, and must commit the same.
  */
 import { types } from 'node:util';
@@ -35,19 +36,24 @@ const locations = new WeakMap<Function, Map<string, SourceLocation>>();
 
 export class ReplayComparison implements ReplayObserver {
   readonly differences: Set<string> = new Set();
-  readonly isStrict: boolean;
+  /** The differences that fail the seed. */
+  readonly failures: Set<string> = new Set();
+  readonly #isStrict: boolean;
+  readonly #failsOnVariables: boolean;
   /** By message and position: the sampled steps, as they were started by the run that executed them. */
   readonly #steps = new Map<string, Snapshot & { readonly name: string; readonly fn: Function }>();
   /** By message: what its handler was about to commit before its extra replay. */
   readonly #outcomes = new Map<string, Snapshot>();
   readonly #samples = new Map<string, { steps: number; replays: number }>();
 
-  constructor(isStrict: boolean) {
-    this.isStrict = isStrict;
+  constructor(strictReplay: boolean | undefined) {
+    this.#isStrict = strictReplay !== false;
+    this.#failsOnVariables = strictReplay === true;
   }
 
   onDifference(description: string): void {
     this.differences.add(description);
+    if (this.#isStrict) this.failures.add(description);
   }
 
   startRun(checked: CheckedRun): RunObserver | undefined {
@@ -59,7 +65,7 @@ export class ReplayComparison implements ReplayObserver {
     return {
       onContext: (ctx) => watchContext(run, ctx),
       onStep: (started, fn) => this.#compareStep(run, started, fn),
-      wantsReplay: (outcome) => this.isStrict && this.#compareOutcome(run, outcome),
+      wantsReplay: (outcome) => this.#isStrict && this.#compareOutcome(run, outcome),
     };
   }
 
@@ -83,7 +89,8 @@ export class ReplayComparison implements ReplayObserver {
     const unshared = findChanged(readVariables(first.fn), values);
     const variable = changed.find((one) => unshared.includes(one));
     if (variable !== undefined) {
-      this.#report(run, fn, `replays step ${JSON.stringify(name)} with another value of ${variable} than the step ran with`);
+      const problem = `replays step ${JSON.stringify(name)} with another value of ${variable} than the step ran with`;
+      this.#report(run, fn, problem, this.#failsOnVariables);
     }
   }
 
@@ -95,20 +102,21 @@ export class ReplayComparison implements ReplayObserver {
       this.#outcomes.set(run.idempotencyKey, { run, values });
     } else if (isComparable(first.run, run)) {
       for (const name of findChanged(first.values, values)) {
-        this.#report(run, run.handler, `changes its ${name} when it is replayed`);
+        this.#report(run, run.handler, `changes its ${name} when it is replayed`, true);
       }
     }
     return first === undefined;
   }
 
-  #report({ plan, handler }: ObservedRun, fn: Function, problem: string): void {
+  #report({ plan, handler }: ObservedRun, fn: Function, problem: string, isFailure: boolean): void {
     const known = locations.get(handler) ?? new Map<string, SourceLocation>();
     const location = known.get(sourceText(fn)) ?? withLocator((locate) => locate(fn, 0));
     locations.set(handler, known.set(sourceText(fn), location));
     if (location.isIgnored) return;
     const description = `${location.text}: agent ${plan.name} ${problem}; ${ADVICE}, or add the comment // skein-ignore`;
     this.differences.add(description);
-    if (!this.isStrict) warnOnce(handler, location.text, description);
+    if (isFailure) this.failures.add(description);
+    else warnOnce(handler, location.text, description);
   }
 }
 

@@ -23,7 +23,7 @@ const someFaults = is.shape({ crashes: is.integer(0), duplicates: is.boolean, de
  * duplicates and delays are drawn from the seed. Handlers really run, so replace their calls to outside services.
  *
  * @returns One entry for each seed.
- * @throws SkeinError with the code `scenario-failed` if the scenario throws, or if a replay of a handler differs, unless the fleet
+ * @throws SkeinError with the code `scenario-failed` if the scenario throws, or if a replay of a handler ends differently, unless the fleet
  * has `strictReplay: false`. Its message names the seed, and `cause` is the error.
  * @example
  * await simulateFleet(support, { seeds: 50 }, async (app) => {
@@ -58,7 +58,8 @@ export async function simulateFleet<T>(
       const scenarioResult = Promise.resolve(createSimulatedFleet(world)).then(scenario);
       const value = await world.scheduler.run(Promise.race([scenarioResult, world.failure]));
       const replayDifferences = [...world.replays.differences];
-      if (replayDifferences.length > 0 && world.replays.isStrict) throw new NonDeterminismError(replayDifferences.join('\n'));
+      const { failures } = world.replays;
+      if (failures.size > 0) throw new NonDeterminismError([...failures].join('\n'));
       const run = { seed, value, crashes: world.crashes, duplicates: world.duplicates, elapsedMs: world.scheduler.timeline.now };
       runs.push(replayDifferences.length === 0 ? run : { ...run, replayDifferences });
     } catch (cause) {

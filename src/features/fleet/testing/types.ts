@@ -44,7 +44,7 @@ export interface SimulatedRun<T = unknown> {
   readonly duplicates: number;
   /** The virtual time that passed, in milliseconds. */
   readonly elapsedMs: number;
-  /** How replays of handlers differed from their earlier runs, each with its file and line. Only with `strictReplay: false`. */
+  /** How replays of handlers differed from their earlier runs, each with its file and line. Absent if none did. */
   readonly replayDifferences?: readonly string[];
 }
 

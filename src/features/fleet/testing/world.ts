@@ -87,7 +87,7 @@ export class World {
     };
     const { options, internals } = definition.compose({ ...services, mesh, shards });
     const address = hostAddress(FLOW_REALM, options.name);
-    this.replays = new ReplayComparison(options.strictReplay !== false);
+    this.replays = new ReplayComparison(options.strictReplay);
     const description = describeFlow({ ...options, ...internals, replayObserver: this.replays }, address);
     const { agents, inputs, outputs } = description.plan;
     const { restriction } = internals as HostInternals;

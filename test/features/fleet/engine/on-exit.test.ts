@@ -21,7 +21,8 @@ describe('ctx.onExit', () => {
       await ctx.sleep(1000);
     };
     await simulate(work(handler));
-    expect(events).toEqual(['open', 'close', 'open', 'close', 'open', 'close']);
+    // The simulation replays the handler once more when it has returned.
+    expect(events).toEqual(['open', 'close', 'open', 'close', 'open', 'close', 'open', 'close']);
   });
 
   it('runs its callbacks in reverse order, and turns their errors into warnings', async () => {

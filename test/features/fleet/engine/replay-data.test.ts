@@ -175,8 +175,14 @@ describe('simulateFleet', () => {
     expect(runs).toBe(4);
   });
 
-  it('fails if a step captures a variable whose value differs in a replay', async () => {
-    await expect(simulate(shipping())).rejects.toMatchObject({
+  it('by default only reports a step whose variable differs in a replay', async () => {
+    collectWarnings();
+    const [run] = await simulate(shipping());
+    expect(run).toMatchObject({ value: 'shipped', replayDifferences: [expect.stringContaining('another value of order')] });
+  });
+
+  it('with strictReplay: true fails if a step captures a variable whose value differs in a replay', async () => {
+    await expect(simulate(shipping(), { strictReplay: true })).rejects.toMatchObject({
       code: 'scenario-failed',
       cause: { name: 'NonDeterminismError', message: expect.stringContaining(lineOf(import.meta, 'B')) },
     });
@@ -196,7 +202,7 @@ describe('simulateFleet', () => {
         await ctx.step('attempt', () => attempt);
         return ctx.step('flaky', () => (failures++ === 0 ? Promise.reject(new Error('down')) : 'done'));
       });
-    const [run] = await simulate(handler);
+    const [run] = await simulate(handler, { strictReplay: true });
     expect(run.value).toEqual(['done']);
     expect(failures).toBe(2);
   });
@@ -220,7 +226,7 @@ describe('simulateFleet', () => {
       await ctx.sleep(1000);
       return ctx.call(Rate, { id, total });
     };
-    const runs = await simulate(handler, {}, undefined, { seeds: 8 });
+    const runs = await simulate(handler, { strictReplay: true }, undefined, { seeds: 8 });
     expect(runs.map(({ value }) => value.total)).toEqual(Array(8).fill(3));
     expect(warnings()).toEqual([]);
   });

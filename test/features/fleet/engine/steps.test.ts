@@ -157,7 +157,7 @@ it.each([
 it.each<[string, Parameters<typeof agent<readonly [typeof Job]>>[2]]>([
   ['step cannot be used inside step "outer"', (_, ctx) => ctx.step('outer', () => ctx.step('inner', () => 1))],
   ['setState cannot be used inside step "outer"', (_, ctx) => ctx.step('outer', () => ctx.setState(null))],
-  ['the result of step "code" cannot be stored', (_, ctx) => ctx.step('code', () => ({ run() {} }))],
+  ['the result of step "code" cannot be stored', (_, ctx) => ctx.step('code', () => () => {})],
   ['never', (_, ctx) => ctx.step('final', () => Promise.reject(new NonRetryableError('never')))],
 ])('a message is dead-lettered without a retry on the permanent error "%s"', async (detail, handler) => {
   const flow = await flowHome().open({ inputs: [Job], agents: [agent('worker', { inputs: [Job] }, handler)] });

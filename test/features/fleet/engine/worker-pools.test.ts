@@ -101,10 +101,14 @@ async function interrupted(forAll, charging, how, isReordered = true) {
     return results;
   });
   const bank = agent('bank', { offers: [Charge] }, ({ n }, ctx) => charge(n, ctx));
-  const [{ value }] = await simulateFleet(fleet({ name: 'test', agents: [worker, bank] }), { faults: false }, async (app) => {
-    crash = () => setImmediate(() => app.crash());
-    return app.result((await app.send(Job, {})).id).catch((error) => error.message);
-  });
+  const [{ value }] = await simulateFleet(
+    fleet({ name: 'test', agents: [worker, bank], strictReplay: false }),
+    { faults: false },
+    async (app) => {
+      crash = () => setImmediate(() => app.crash());
+      return app.result((await app.send(Job, {})).id).catch((error) => error.message);
+    },
+  );
   expect(runs).toBeGreaterThan(1);
   expect(wrong).toEqual([]);
   if (how !== 'a crash') expect(charged).toEqual([...new Set(charged)]);
