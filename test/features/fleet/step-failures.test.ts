@@ -358,7 +358,7 @@ describe('values that a handler stores', () => {
 
   const circular = () => ((list) => list.push(list) && list)([]);
   it.each([
-    ['/pay is a function', () => ({ at: new Date(), pay() {} })],
+    ['it is a function', () => () => {}],
     ['/0 is an instance of Response', () => [new Response('')]],
     ['is a circular reference', circular],
     ['exceeds the limit', () => Buffer.alloc(17 * 2 ** 20)],

@@ -10,10 +10,11 @@ const Refund = defineContract('refund', Type.String(), { result: Type.String() }
 describe.each(SDKS)('a tool that calls an agent whose steps no longer match, with $name', ({ ask }) => {
   it('fails the message without telling the model, and continues when it is retried', async () => {
     const { url, requests } = await modelServer();
-    const names = ['book', 'renamed'];
+    let runs = 0;
     const refunds = agent('refunds', { offers: [Refund] }, async (_, ctx) => {
-      await ctx.step(names.shift() ?? 'book', () => null);
-      await ctx.sleep(1);
+      runs += 1;
+      await ctx.step(runs === 2 ? 'renamed' : 'book', () => null);
+      if (runs === 1) throw new Error('run again');
       return 'refunded';
     });
     const support = agent('support', { offers: [Ask] }, (prompt, ctx) => {

@@ -77,8 +77,8 @@ export interface SharedFlowOptions extends Pick<HostOptions, 'rules' | 'onAlert'
   readonly keepResultsMs?: number;
   /**
    * By default, a message becomes a dead letter if its handler replays a call with other data than it was stored with. With
-   * `false`, the handler gets the stored result, with a warning. With `true`, `simulateFleet` also fails if a variable of a stored
-   * step differs.
+   * `false`, the handler gets the stored result, with a warning. With `true`, `simulateFleet` also fails on any other
+   * difference between a run and its replay.
    */
   readonly strictReplay?: boolean;
   /**

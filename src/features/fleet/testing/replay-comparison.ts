@@ -2,9 +2,11 @@
  * Compares the replays of handlers in one simulation with their earlier runs. That finds a clock, a random number or I/O in code
  * that the lint rule cannot see, such as an imported function.
  *
- * - The variables that a stored step uses must have the values that they had when it ran. A correct handler can break
- * this rule, so a difference is a warning unless the program has set `strictReplay` to true.
- * - Unless `strictReplay` is false, a handler that returns is replayed once more, and must commit the same.
+ * - The variables that a stored step uses must have the values that they had when it ran.
+ * - A handler that returns is replayed once more, and must commit the same.
+ *
+ * A correct handler can break the first rule, and a test may count the runs. So unless the program sets `strictReplay` to true, the
+ * first is only a warning, and there is no extra run.
  */
 import { types } from 'node:util';
 import { capturedValues, isInspectorAvailable } from '../engine/inference.ts';
@@ -39,7 +41,7 @@ export class ReplayComparison implements ReplayObserver {
   /** The differences that fail the seed. */
   readonly failures: Set<string> = new Set();
   readonly #isStrict: boolean;
-  readonly #failsOnVariables: boolean;
+  readonly #isThorough: boolean;
   /** By message and position: the sampled steps, as they were started by the run that executed them. */
   readonly #steps = new Map<string, Snapshot & { readonly name: string; readonly fn: Function }>();
   /** By message: what its handler was about to commit before its extra replay. */
@@ -48,7 +50,7 @@ export class ReplayComparison implements ReplayObserver {
 
   constructor(strictReplay: boolean | undefined) {
     this.#isStrict = strictReplay !== false;
-    this.#failsOnVariables = strictReplay === true;
+    this.#isThorough = strictReplay === true;
   }
 
   onDifference(description: string): void {
@@ -65,7 +67,7 @@ export class ReplayComparison implements ReplayObserver {
     return {
       onContext: (ctx) => watchContext(run, ctx),
       onStep: (started, fn) => this.#compareStep(run, started, fn),
-      wantsReplay: (outcome) => this.#isStrict && this.#compareOutcome(run, outcome),
+      wantsReplay: (outcome) => this.#isThorough && this.#compareOutcome(run, outcome),
     };
   }
 
@@ -90,7 +92,7 @@ export class ReplayComparison implements ReplayObserver {
     const variable = changed.find((one) => unshared.includes(one));
     if (variable !== undefined) {
       const problem = `replays step ${JSON.stringify(name)} with another value of ${variable} than the step ran with`;
-      this.#report(run, fn, problem, this.#failsOnVariables);
+      this.#report(run, fn, problem);
     }
   }
 
@@ -102,20 +104,20 @@ export class ReplayComparison implements ReplayObserver {
       this.#outcomes.set(run.idempotencyKey, { run, values });
     } else if (isComparable(first.run, run)) {
       for (const name of findChanged(first.values, values)) {
-        this.#report(run, run.handler, `changes its ${name} when it is replayed`, true);
+        this.#report(run, run.handler, `changes its ${name} when it is replayed`);
       }
     }
     return first === undefined;
   }
 
-  #report({ plan, handler }: ObservedRun, fn: Function, problem: string, isFailure: boolean): void {
+  #report({ plan, handler }: ObservedRun, fn: Function, problem: string): void {
     const known = locations.get(handler) ?? new Map<string, SourceLocation>();
     const location = known.get(sourceText(fn)) ?? withLocator((locate) => locate(fn, 0));
     locations.set(handler, known.set(sourceText(fn), location));
     if (location.isIgnored) return;
     const description = `${location.text}: agent ${plan.name} ${problem}; ${ADVICE}, or add the comment // skein-ignore`;
     this.differences.add(description);
-    if (isFailure) this.failures.add(description);
+    if (this.#isThorough) this.failures.add(description);
     else warnOnce(handler, location.text, description);
   }
 }

@@ -23,8 +23,8 @@ const someFaults = is.shape({ crashes: is.integer(0), duplicates: is.boolean, de
  * duplicates and delays are drawn from the seed. Handlers really run, so replace their calls to outside services.
  *
  * @returns One entry for each seed.
- * @throws SkeinError with the code `scenario-failed` if the scenario throws, or if a replay of a handler ends differently, unless the fleet
- * has `strictReplay: false`. Its message names the seed, and `cause` is the error.
+ * @throws SkeinError with the code `scenario-failed` if the scenario throws, or if a replay of a handler differs: see
+ * `strictReplay`. Its message names the seed, and `cause` is the error.
  * @example
  * await simulateFleet(support, { seeds: 50 }, async (app) => {
  *   await app.send(Ticket, { id: 't1', text: 'the kettle leaks' });

@@ -49,12 +49,7 @@ async function play(seed, isKeyedByPosition) {
   const work = agent('work', { offers: [Job], maxAttempts: 20 }, (_, ctx) =>
     map(ctx, GROUPS, (group, ctx) => map(ctx, NAMES, (name, ctx) => runItem(group + name, ctx))),
   );
-  // Each run shuffles the items, and with them the result.
-  const definition = fleet({
-    name: 'test',
-    agents: [work, agent('echo', { offers: [Echo], maxAttempts: 20 }, (text) => text)],
-    strictReplay: false,
-  });
+  const definition = fleet({ name: 'test', agents: [work, agent('echo', { offers: [Echo], maxAttempts: 20 }, (text) => text)] });
   const options = { seed: random.below(1e9), faults: { duplicates: false } };
   const [{ value }] = await simulateFleet(definition, options, async (app) => {
     const { id } = await app.send(Job, {});

@@ -21,8 +21,7 @@ describe('ctx.onExit', () => {
       await ctx.sleep(1000);
     };
     await simulate(work(handler));
-    // The simulation replays the handler once more when it has returned.
-    expect(events).toEqual(['open', 'close', 'open', 'close', 'open', 'close', 'open', 'close']);
+    expect(events).toEqual(['open', 'close', 'open', 'close', 'open', 'close']);
   });
 
   it('runs its callbacks in reverse order, and turns their errors into warnings', async () => {

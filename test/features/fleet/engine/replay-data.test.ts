@@ -156,11 +156,11 @@ describe('simulateFleet', () => {
     return 'shipped';
   };
 
-  it('with strictReplay: false reports a step whose variable differs in a replay, without extra runs of the handler', async () => {
+  it('reports a step whose variable differs in a replay, without extra runs of the handler', async () => {
     const warnings = collectWarnings();
     const handler = shipping();
     let runs = 0;
-    const all = await simulate((data, ctx) => (runs++, handler(data, ctx)), { strictReplay: false }, undefined, {
+    const all = await simulate((data, ctx) => (runs++, handler(data, ctx)), {}, undefined, {
       seeds: 2,
       faults: false,
     });
@@ -175,10 +175,10 @@ describe('simulateFleet', () => {
     expect(runs).toBe(4);
   });
 
-  it('by default only reports a step whose variable differs in a replay', async () => {
-    collectWarnings();
-    const [run] = await simulate(shipping());
-    expect(run).toMatchObject({ value: 'shipped', replayDifferences: [expect.stringContaining('another value of order')] });
+  it('fails if a replay passes other data to a call, even if the scenario ignores the message', async () => {
+    const handler = async (_, ctx) => void [await ctx.call(Rate, newId()), await ctx.sleep(1000)];
+    const scenario = (app) => app.call(Job, null).catch(() => {});
+    await expect(simulate(handler, {}, scenario)).rejects.toThrow('with other data than it was stored with');
   });
 
   it('with strictReplay: true fails if a step captures a variable whose value differs in a replay', async () => {
@@ -188,9 +188,9 @@ describe('simulateFleet', () => {
     });
   });
 
-  it('replays a handler that never waits, and compares its outcome', async () => {
+  it('with strictReplay: true replays a handler that never waits, and compares its outcome', async () => {
     const handler = async (_, ctx) => (await ctx.step('greet', () => 'hello')) + newId();
-    await expect(simulate(handler)).rejects.toThrow('agent work changes its result when it is replayed');
+    await expect(simulate(handler, { strictReplay: true })).rejects.toThrow('agent work changes its result when it is replayed');
   });
 
   it("reports no nondeterminism when a retried ctx.map item's steps read ctx.attempt and ctx.uuid()", async () => {

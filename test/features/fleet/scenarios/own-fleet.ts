@@ -186,12 +186,14 @@ export function ownFleetScenarios(newPlace) {
 
   it("restores a listed error class, and does not let a caller catch its callee's mismatch", async () => {
     class Declined extends Error {}
-    let name = 'charge';
+    let runs = 0;
     const charge = async (_, ctx) => {
+      runs += 1;
+      const name = runs === 2 ? 'renamed' : 'charge';
       const decline = () => Promise.reject(new Declined());
       const isListed = await ctx.step(name, decline, { shouldRetry: () => false }).catch((error) => error instanceof Declined);
-      name = 'renamed';
-      await ctx.sleep(1);
+      await ctx.step('note', () => null);
+      if (runs === 1) throw new Error('run again');
       return isListed;
     };
     const agents = [
@@ -202,7 +204,6 @@ export function ownFleetScenarios(newPlace) {
     const { id } = await app.send(Job, { key: 'k' });
     await expect(app.result(id)).rejects.toThrow('was stored as step "charge"');
 
-    name = 'charge';
     await app.retry((await app.deadLetters()).find(({ type }) => type === Job.type).key);
     expect(await app.result(id)).toBe(true);
   });
