@@ -214,8 +214,8 @@ export class DurableCalls {
       }
     };
     try {
-      const identify = (): string => identifyModelCall(call);
-      return await this.#ctx.step(call.kind ?? 'model', attempt, { ...STEP_DEFAULTS, ...this.#options.modelStep, estimate, identify });
+      const options = { ...STEP_DEFAULTS, ...this.#options.modelStep, estimate, identify: () => identifyModelCall(call) };
+      return (await this.#ctx.step(call.kind ?? 'model', attempt, options)) as T;
     } catch (error) {
       const { thrown, wasAborted } = restoreFailure(error, this.#sdk());
       if (wasAborted === true) call.onAborted?.();
@@ -226,6 +226,12 @@ export class DurableCalls {
   /** Makes every further model or tool call of this run throw the error. */
   failNextCall(error: Error): void {
     this.#tools.failure = error;
+  }
+
+  /** Makes the message a dead letter, whether the SDK passes the error to the model or the handler catches it. */
+  failMessage(error: Error): Error {
+    runServices(this.#ctx)?.execution.fail(error);
+    return error;
   }
 
   /** Makes one attempt at a model call, and charges it whether or not it succeeds. `isShown`: it writes to the stream. */

@@ -3,8 +3,10 @@
  * that the lint rule cannot see, such as an imported function.
  *
  * - The variables that a stored step uses must have the values that they had when it ran.
- * - Under `strictReplay`, a handler that returns is replayed once more, and must commit the same. Other fleets get no extra run,
- * because their tests may count the runs.
+ * - A handler that returns is replayed once more, and must commit the same.
+ *
+ * A correct handler can break the first rule, and a test may count the runs. So unless the program sets `strictReplay` to true, the
+ * first is only a warning, and there is no extra run.
  */
 import { types } from 'node:util';
 import { isInspectorAvailable } from '../engine/inspector.ts';
@@ -37,19 +39,24 @@ const locations = new WeakMap<Function, Map<string, SourceLocation>>();
 
 export class ReplayComparison implements ReplayObserver {
   readonly differences: Set<string> = new Set();
-  readonly isStrict: boolean;
+  /** The differences that fail the seed. */
+  readonly failures: Set<string> = new Set();
+  readonly #isStrict: boolean;
+  readonly #isThorough: boolean;
   /** By message and position: the sampled steps, as they were started by the run that executed them. */
   readonly #steps = new Map<string, Snapshot & { readonly name: string; readonly fn: Function }>();
   /** By message: what its handler was about to commit before its extra replay. */
   readonly #outcomes = new Map<string, Snapshot>();
   readonly #samples = new Map<string, { steps: number; replays: number }>();
 
-  constructor(isStrict: boolean) {
-    this.isStrict = isStrict;
+  constructor(strictReplay: boolean | undefined) {
+    this.#isStrict = strictReplay !== false;
+    this.#isThorough = strictReplay === true;
   }
 
   onDifference(description: string): void {
     this.differences.add(description);
+    if (this.#isStrict) this.failures.add(description);
   }
 
   startRun(checked: CheckedRun): RunObserver | undefined {
@@ -61,7 +68,7 @@ export class ReplayComparison implements ReplayObserver {
     return {
       onContext: (ctx) => watchContext(run, ctx),
       onStep: (started, fn) => this.#compareStep(run, started, fn),
-      wantsReplay: (outcome) => this.isStrict && this.#compareOutcome(run, outcome),
+      wantsReplay: (outcome) => this.#isThorough && this.#compareOutcome(run, outcome),
     };
   }
 
@@ -85,7 +92,8 @@ export class ReplayComparison implements ReplayObserver {
     const unshared = findChanged(readVariables(first.fn), values);
     const variable = changed.find((one) => unshared.includes(one));
     if (variable !== undefined) {
-      this.#report(run, fn, `replays step ${JSON.stringify(name)} with another value of ${variable} than the step ran with`);
+      const problem = `replays step ${JSON.stringify(name)} with another value of ${variable} than the step ran with`;
+      this.#report(run, fn, problem);
     }
   }
 
@@ -110,7 +118,8 @@ export class ReplayComparison implements ReplayObserver {
     if (location.isIgnored) return;
     const description = `${location.text}: agent ${plan.name} ${problem}; ${ADVICE}, or add the comment // skein-ignore`;
     this.differences.add(description);
-    if (!this.isStrict) warnOnce(handler, location.text, description);
+    if (this.#isThorough) this.failures.add(description);
+    else warnOnce(handler, location.text, description);
   }
 }
 
