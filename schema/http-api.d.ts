@@ -2962,6 +2962,8 @@ export interface components {
             readonly timeZone: string;
             /** @enum {string} */
             readonly catchUp: "latest" | "all" | "none";
+            /** @constant */
+            readonly overlap?: "skip";
             readonly type: string;
             readonly paused: boolean;
             readonly nextAt: number | null;

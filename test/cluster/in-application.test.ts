@@ -172,6 +172,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a fleet inside an applic
         await transaction.query('BEGIN');
         const id = `${name} ${end}`;
         expect(await sender.send(Echo, id, { id, transaction })).toEqual({ id, queued: true });
+        await expect(sender.send(Echo, 'other', { id, transaction })).rejects.toMatchObject({ code: 'idempotency-conflict' });
         await transaction.query(end);
       }
       expect(await sender.result(`${name} COMMIT`)).toBe(`${name} COMMIT`);

@@ -33,7 +33,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the partitions of a flee
     await shop.result((await sent[8]).id);
     await other.kill('SIGKILL');
     const receipts = await Promise.all(sent);
-    expect(await shop.send(Job, { key: 'elsewhere' }, 'job-0')).toEqual({ ...receipts[0], conflict: true });
+    await expect(shop.send(Job, { key: 'elsewhere' }, 'job-0')).rejects.toMatchObject({ code: 'idempotency-conflict' });
     await shop.settled();
     const done = (await shop.outputs(0, 1000)).map(({ message }) => message.data);
     expect([...Map.groupBy(done, ({ key }) => key).values()].map((list) => list.map(({ n }) => n))).toEqual(

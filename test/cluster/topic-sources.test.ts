@@ -535,6 +535,18 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a topic source', () => {
     );
 
     it(
+      'makes a dead letter of a record that repeats an idempotency field with different data',
+      async () => {
+        const topic = await newStream();
+        await topic.publish(['{"n":1,"id":"a"}', '{"n":2,"id":"a"}', '{"n":3,"id":"b"}']);
+        const { running, receives } = await read({ ...topic.source, idempotencyField: 'id' });
+        expect(await receives(3)).toEqual([1, 3]);
+        await expect.poll(() => letters(running)).toEqual([expect.stringContaining('the same id, but different data')]);
+      },
+      LONG,
+    );
+
+    it(
       'deduplicates by a field named id only if configured to',
       async () => {
         const topic = await newStream();

@@ -177,7 +177,7 @@ export class Intake {
     if (contract?.durability !== 'durable') return null;
     // A local message without an explicit key cannot be duplicated: its outbox record is deleted in the transaction that handles
     // it.
-    if (isLocal && contract.idempotency === 'id' && envelope.idempotencyKey === envelope.id) return null;
+    if (isLocal && contract.idempotencyField === null && envelope.idempotencyKey === envelope.id) return null;
     return this.#parts.dedupe.lookUp(messageIdentityKey(contract, envelope));
   }
 
@@ -212,7 +212,7 @@ export class Intake {
       if (letter !== null) letters.remove(letter, batch);
       // An actor gets no reply to what it sends, so only the ledger can show that a gated message went no further.
       if (contract.risk === 'gated' && outbox !== null) {
-        const by = `deduplication: an earlier ${envelope.type} had the same ${contract.idempotency}, so this one was dropped`;
+        const by = `deduplication: an earlier ${envelope.type} had the same ${contract.idempotencyField}, so this one was dropped`;
         batch.audit({ kind: 'decision', body: { message: envelope.id, cancelled: 1, by } }, nextId(), envelope.id, now);
       }
       return this.#acknowledgeWhenDurable(input, null, earlier.result, false, batch);

@@ -96,7 +96,7 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
     meshAgent(mesh, partition),
     ...(broker === undefined ? [] : [broker]),
     ...(timetables.length > 0 ? [scheduleAgent(name, timetables, services.warn)] : []),
-    storedSchedulesAgent(name, schedulableContracts(parts)),
+    storedSchedulesAgent(name, schedulableContracts(parts), services.warn),
   ];
   // Besides the user's inputs, the flow accepts the current time for its schedules, invalid records from its sources, and the
   // outputs that its sinks could not publish.

@@ -9,7 +9,6 @@ import { ClosedError, getField, errorMessage, SkeinError } from '../../core/kern
 import { StoreError } from '../../core/ports/store.ts';
 import type { MessageStream, StreamOptions } from './engine/index.ts';
 import type { Receipt } from './engine/flow.ts';
-import { calledId } from './engine/client/send-options.ts';
 import { userView } from './engine/client/user-view.ts';
 import { unlessAborted } from './client/abort.ts';
 import { resumedStream } from './client/resumed-stream.ts';
@@ -255,8 +254,7 @@ class ReloadableFleet {
       return this.#use((one) => invoke(one, 'call', args), hasKey ? always : isInputRejected);
     }
     const receipt = await this.#use((one) => invoke<Receipt>(one, 'send', args), isInputRejected);
-    const [{ type }, , options] = args as Parameters<RunningFleet['call']>;
-    return this.handle.result(calledId(type, receipt, options));
+    return this.handle.result(receipt.id);
   }
 
   #stream(id: string, options: StreamOptions | undefined): MessageStream {

@@ -22,7 +22,7 @@ import { MeshService } from './mesh/service.ts';
 import { stateDirectory } from './names.ts';
 import { scheduleControl } from './schedules/control.ts';
 import { scheduleHandlers } from './schedules/requests.ts';
-import { subscribe } from './subscriptions.ts';
+import { subscribe, unsubscribe } from './subscriptions.ts';
 import type { FleetDefinition, OpenFleetOptions, RunningFleet } from './types.ts';
 
 export async function startFleet(definition: FleetDefinition, how: OpenFleetOptions): Promise<RunningFleet> {
@@ -118,6 +118,7 @@ async function startInstance(
         subscribe(started.log, subscription, subscriber).catch((error: unknown) => {
           if (!(error instanceof ClosedError && stopping.signal.aborted)) throw error;
         }),
+      unsubscribe: (subscription) => unsubscribe(started.log, subscription),
       async drain(options = {}) {
         checkOptions<DrainOptions>('drain', options, { timeoutMs: aTimeout });
         const { timeoutMs = DRAIN_MS } = options;

@@ -6,9 +6,14 @@ import type { FlowOutput } from './engine/index.ts';
 /** The code with which a node refuses a cursor from before a failover, after which numbers may be used again. */
 export const CURSOR_OUTDATED = 'cursor-outdated';
 
+const aSubscriptionName = is.matching(/^[\w.-]{1,128}$/, 'at most 128 letters, digits, ".", "-" and "_"');
+
 /** The options of `subscribe`. */
 export interface SubscribeOptions<C extends Contract = Contract> {
-  /** The fleet stores a cursor under this name. Use one consumer per name: several would each receive the same outputs. */
+  /**
+   * The fleet stores a cursor under this name, and keeps the outputs after it until `unsubscribe`. Use one consumer per name: several
+   * would each receive the same outputs.
+   */
   readonly name: string;
   /** The outputs to receive. Default: all. */
   readonly contracts?: readonly C[];
@@ -44,6 +49,14 @@ export interface OutputLog {
   /** Reads the outputs after a number. With `wait`, it long-polls briefly if there are none yet. */
   read(after: number, wait: boolean, signal?: AbortSignal): Promise<readonly LoggedOutput[]>;
   acknowledge(name: string, number: number): Promise<void>;
+  /** Deletes a cursor, and returns whether it existed. */
+  unsubscribe(name: string): Promise<boolean>;
+}
+
+/** Validates the name, and deletes that subscription. */
+export async function unsubscribe(log: OutputLog, name: string): Promise<boolean> {
+  checkArgument('unsubscribe', 'name', name, aSubscriptionName);
+  return log.unsubscribe(name);
 }
 
 /** Validates a caller's arguments and consumes the log. */
@@ -74,7 +87,7 @@ export async function consume(
   types: readonly string[] | null,
   receive: (output: FlowOutput) => unknown,
 ): Promise<void> {
-  checkArgument('subscribe', 'name', name, is.matching(/^[\w.-]{1,128}$/, 'at most 128 letters, digits, ".", "-" and "_"'));
+  checkArgument('subscribe', 'name', name, aSubscriptionName);
   const unknown = types?.find((type) => !log.types.includes(type));
   if (unknown !== undefined) {
     throw new InvalidOptionError(
@@ -123,6 +136,6 @@ async function consumeFrom(
 function outputsExpiredError(name: string, first: number, last: number): SkeinError {
   return new SkeinError(
     'outputs-expired',
-    `outputs ${first} to ${last} were deleted by retention before the subscription ${name} consumed them: subscribe from "earliest" to continue without them`,
+    `outputs ${first} to ${last} were deleted before the subscription ${name} consumed them: subscribe from "earliest" to continue without them`,
   );
 }

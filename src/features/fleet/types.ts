@@ -191,6 +191,8 @@ export interface RunningFleet<Types extends string = string>
    * fleet closes. If `subscriber` throws, rejects with its error and leaves the cursor before that output.
    */
   subscribe<C extends Contract>(options: SubscribeOptions<C>, subscriber: Subscriber<C>): Promise<void>;
+  /** Deletes a subscription, so that the fleet no longer keeps its unread outputs. False if there is none with this name. */
+  unsubscribe(name: string): Promise<boolean>;
   /** The public key with which the policy gate signs orders, for `verifyApproval`. All nodes of a cluster have the same. */
   approvalKey(): Promise<string>;
   /** The fleet's metrics in the Prometheus text format. */

@@ -286,7 +286,9 @@ export class TicketTurn {
     const ticket = this.#id;
     const terms = { task: taskKey(ticket), ...this.#state.task!, branch: ticketBranch(ticket), ...request };
     const send = async ({ idempotencyKey: key }: Step): Promise<{ message: string; key: string }> => {
-      const { id } = await (await this.#service.fleet()).send(Work, { ticket, key, request: terms }, key);
+      const { id } = await (
+        await this.#service.fleet()
+      ).send(Work, { ticket, key, request: terms }, { key, onConflict: 'first' });
       return { message: id, key };
     };
     return this.#ctx.step(request.forget === true ? 'clean up' : 'start work', send, RETRY_FOREVER);

@@ -32,7 +32,7 @@ export function addressingTests(open) {
     for (const [n, id] of ids.entries()) {
       const receipt = await app.send(Job, { key: `k${n}`, n }, { id, attributes: { customer: `c${n % 2}`, draft: true } });
       expect(await other.send(Job, { key: `k${n}`, n }, { id })).toEqual(receipt);
-      expect(await other.send(Job, { key: 'other', n }, { id })).toEqual({ ...receipt, conflict: true });
+      expect(await other.send(Job, { key: 'other', n }, { id, onConflict: 'first' })).toEqual({ ...receipt, conflict: true });
       await stateOf(other, id).toBe('waiting');
       expect(await other.describe(id)).toEqual({
         id: receipt.id,
@@ -57,7 +57,7 @@ export function addressingTests(open) {
       expect(await other.signal(id, 'ship', 'by sea')).toBe(n !== 2);
       if (n !== 2) expect(await other.result(id)).toEqual([n, 'by sea']);
       expect(await app.describe(id)).toMatchObject({ state: n === 2 ? 'cancelled' : 'completed', status: { stage: 'waiting' } });
-      expect(await app.send(Job, { key: 'other' }, { id })).toMatchObject({ conflict: true });
+      await expect(app.send(Job, { key: 'other' }, { id })).rejects.toMatchObject({ code: 'idempotency-conflict' });
     }
     expect((await other.find({ attributes: { paid: true }, state: 'cancelled' })).messages).toMatchObject([{ name: ids[2] }]);
     expect(runs).toBe(ids.length);

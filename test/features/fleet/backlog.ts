@@ -86,7 +86,7 @@ export function backlogTests(newPlace) {
       receipts.push(await client.send(...args));
       expect(await client.send(...args)).toEqual(receipts.at(-1));
     }
-    expect(await client.send(Job, { n: 'other' }, { id: 'one' })).toEqual({ id: 'one', conflict: true });
+    await expect(client.send(Job, { n: 'other' }, { id: 'one' })).rejects.toMatchObject({ code: 'idempotency-conflict' });
     await client.send(Job, { n: 'plain' }, 'shared');
     const second = await place.open(shop(handled));
     await expect.poll(() => Promise.all(receipts.map(({ id }) => second.result(id)))).toEqual(['id', 'key', 'field']);

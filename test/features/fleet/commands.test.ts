@@ -38,7 +38,7 @@ test.each([
   expect(await app.send(Ask, { text, n: 1 }, 'key')).toEqual({ id });
   expect(warn).not.toHaveBeenCalled();
 
-  expect(await app.send(Ask, { n: 1, text: `${text}y` }, 'key')).toEqual({ id, conflict: true });
+  expect(await app.send(Ask, { n: 1, text: `${text}y` }, { key: 'key', onConflict: 'first' })).toEqual({ id, conflict: true });
   await expect(app.call(Ask, { n: 2, text }, 'key')).rejects.toMatchObject({ code: 'idempotency-conflict' });
   expect(warn.mock.calls.filter(([message]) => message.includes(id))).toHaveLength(2);
   const { code, document } = await skein(app, ['send', 'ask', '{"n":3}', '--key', 'key']);

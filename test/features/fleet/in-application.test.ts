@@ -125,13 +125,6 @@ it('finds a delayed message that new code would reject', async () => {
   expect(JSON.stringify(await site({ address: z.string() })[0].replay({ home }))).toContain('/address');
 });
 
-it('warns once that ttlMax expires nothing', async () => {
-  const warnings = collectWarnings();
-  const Quote = defineContract('short-lived', Type.Null(), { ttlMax: 4000 });
-  for (let i = 0; i < 2; i++) await opened(fleet({ name: 'desk', agents: [agent('trader', { inputs: [Quote] }, () => {})] }));
-  expect(warnings()).toEqual([expect.stringContaining('pass ttl')]);
-});
-
 it('calls onClose for a definition that is replaced, rejected or closed', async () => {
   const home = newHome();
   const closed = [];

@@ -44,7 +44,7 @@ describe('an embedded fleet', () => {
     await app.result(id);
     await app.forgetUser('ann');
     expect(await send('first')).toEqual({ id });
-    expect(await send('other')).toEqual({ id, conflict: true });
+    await expect(send('other')).rejects.toMatchObject({ code: 'idempotency-conflict' });
     await expect(app.describe(id)).rejects.toMatchObject({ code: 'not-found' });
   });
 

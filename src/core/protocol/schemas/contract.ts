@@ -41,11 +41,17 @@ export interface ContractTerms {
   readonly risk: 'open' | 'gated';
   /** The payload field by which messages are kept in order. Default: null. */
   readonly orderingKey: string | null;
-  /** The payload field that identifies duplicates among emitted messages, and among sent ones without an idempotency key. Default: `id`, which means the message's id and never a field of the payload. A source has `idempotencyField` for that. */
+  /**
+   * The payload field that identifies duplicates among emitted messages, and among sent ones without an idempotency key. Write
+   * `data.id` for a field called `id`. Default: none, which is stored as `id`, for the message's own id.
+   */
   readonly idempotency: string;
   /** The shortest allowed time to live, in ms. Default: 1. */
   readonly ttlMin: Millis;
-  /** The longest allowed time to live between hosts, in ms. It expires no queued message: `ttl` does. Default: 24 hours. */
+  /**
+   * The longest allowed time to live between hosts, in ms. If you set it, it is also the default `ttl` of the contract's messages in
+   * a fleet. Default: 24 hours between hosts, and no limit in a queue.
+   */
   readonly ttlMax: Millis;
   /** Target median handling latency, in ms. Default: 1. */
   readonly p50: Millis;
@@ -103,8 +109,10 @@ export interface Contract<T = unknown, R = unknown, I = never, N extends string 
   readonly statePerUser?: true;
   /** Present if the idempotency keys of steps derive from the sender's id or key. */
   readonly stableKeys?: true;
-  /** @internal Present if the program has chosen `ttlMax`. */
-  readonly hasTtlMax?: true;
+  /** @internal The payload field that `idempotency` names, or null if it names none. */
+  readonly idempotencyField: string | null;
+  /** @internal `ttlMax`, if the program has chosen it. */
+  readonly defaultTtl?: Millis;
 }
 
 /** The type of a contract's data. */
@@ -131,7 +139,7 @@ type FieldName<T> = T extends unknown ? ([keyof T] extends [never] ? string : ke
  */
 type Key<S, K extends string> = K & Record<KeyProblem<S, K>, unknown>;
 type KeyProblem<S, K extends string> = S extends unknown
-  ? K extends 'id' | FieldName<SchemaOutput<S>>
+  ? K extends 'id' | 'data.id' | FieldName<SchemaOutput<S>>
     ? 'length'
     : string extends K
       ? 'length'
@@ -151,6 +159,9 @@ const DEFAULTS: ContractTerms = {
   p50: 1,
   p95: 10,
 };
+
+/** How `idempotency` names the payload's field `id`. A plain `id` is in the hash of every contract that names no field. */
+const ID_FIELD = 'data.id';
 
 const NAME = /^([a-z][a-z0-9-]*)\.(intent|event|state|audit|dlq)\.([a-z][a-z0-9-]*)\.v([1-9][0-9]*)$/;
 const SHORT_NAME = /^([a-z][a-z0-9-]*)(?:\.(v[1-9][0-9]*))?$/;
@@ -224,9 +235,19 @@ export function defineContract(
   const type = short === null ? name : `app.${kind}.${short[1]}.${short[2] ?? 'v1'}`;
   const { result, encrypted, user, statePerUser, stableKeys, ...terms } = options;
   const data = createValidator<unknown>(type, schema);
-  const hasTtlMax = terms.ttlMax !== undefined;
+  if (terms.idempotency === 'id' && schemaFieldNames(data.schema).includes('id')) {
+    throw new InvalidOptionError(
+      `${type}: idempotency: 'id' is ambiguous, because the data has a field id. Write idempotency: '${ID_FIELD}' to drop messages that repeat that field, or remove the option to identify each message by its own id`,
+    );
+  }
   const resultValidator = result === undefined ? null : createValidator(`the result of ${type}`, result);
-  const contract = buildContract(type, data, resultValidator, terms, { encrypted, user, statePerUser, stableKeys, hasTtlMax });
+  const contract = buildContract(type, data, resultValidator, terms, {
+    encrypted,
+    user,
+    statePerUser,
+    stableKeys,
+    defaultTtl: terms.ttlMax,
+  });
   if (user !== undefined) withUserField.set(`${type}/${user}`, contract);
   return contract;
 }
@@ -274,17 +295,18 @@ function buildContract<T, R, I>(
     user,
     statePerUser,
     stableKeys,
-    hasTtlMax,
+    defaultTtl,
   }: { readonly [K in 'encrypted' | 'user' | 'statePerUser' | 'stableKeys']?: ContractOptions[K] | undefined } & {
-    readonly hasTtlMax?: boolean;
+    readonly defaultTtl?: Millis | undefined;
   } = {},
 ): Contract<T, R, I> {
   const terms = { ...DEFAULTS, ...Object.fromEntries(Object.entries<unknown>(given).filter(([, value]) => value !== undefined)) };
   if (terms.ttlMin > terms.ttlMax) {
     throw new InvalidOptionError(`${type}: ttlMin (${terms.ttlMin} ms) must be between 1 and ttlMax (${terms.ttlMax} ms)`);
   }
-  for (const field of [terms.orderingKey, terms.idempotency]) {
-    if (field === null || field === 'id') continue;
+  const idempotencyField = findIdempotencyField(terms.idempotency, data.schema);
+  for (const field of [terms.orderingKey === 'id' ? null : terms.orderingKey, idempotencyField]) {
+    if (field === null) continue;
     const fields = schemaFieldNames(data.schema);
     if (fields.includes(field)) continue;
     const known = fields.length === 0 ? 'it declares no fields' : `its fields are ${[...new Set(fields)].join(', ')}`;
@@ -300,7 +322,7 @@ function buildContract<T, R, I>(
     if (![data, result].some((one) => one !== null && schemaFieldNames(one.schema).includes(field))) {
       throw new InvalidOptionError(`${type}: ${field} is not a field of its schema or its result, so it cannot be encrypted`);
     }
-    if (field === terms.orderingKey || (field === terms.idempotency && field !== 'id')) {
+    if (field === terms.orderingKey || field === idempotencyField) {
       throw new InvalidOptionError(`${type}: ${field} is the ordering or idempotency key, which is stored unencrypted`);
     }
   }
@@ -317,9 +339,15 @@ function buildContract<T, R, I>(
     ...(user !== undefined && { user }),
     ...(statePerUser === true && { statePerUser }),
     ...(stableKeys === true && { stableKeys }),
-    ...(hasTtlMax === true && { hasTtlMax }),
+    idempotencyField,
+    ...(defaultTtl !== undefined && { defaultTtl }),
   };
   return Object.freeze(Object.assign(new LazyHash(type, data.schema, terms), data, terms, named));
+}
+
+function findIdempotencyField(idempotency: string, schema: TSchema): string | null {
+  if (idempotency === 'id') return null;
+  return idempotency === ID_FIELD && !schemaFieldNames(schema).includes(ID_FIELD) ? 'id' : idempotency;
 }
 
 /**

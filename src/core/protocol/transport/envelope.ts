@@ -132,10 +132,10 @@ export const IDENTITY_KEY_CHARS_MAX = 1024;
  * With `pipeline` routing, any of several interchangeable workers may forward the same item, so the correlation id replaces the
  * sender. A key of more than 1,024 characters is replaced by its hash.
  */
-export function messageIdentityKey({ idempotency }: Pick<Contract, 'idempotency'>, envelope: Envelope): string {
+export function messageIdentityKey({ idempotencyField }: Pick<Contract, 'idempotencyField'>, envelope: Envelope): string {
   const { id, type, source, audience, idempotencyKey, data, routing, correlation } = envelope;
   const sender = routing === 'pipeline' && correlation !== id ? correlation : source;
-  const field = idempotency === 'id' || hasExplicitKey(envelope) ? undefined : getField(data, idempotency);
+  const field = idempotencyField === null || hasExplicitKey(envelope) ? undefined : getField(data, idempotencyField);
   const parts = [type, sender, audience, field ?? idempotencyKey];
   const key = typeof field === 'object' ? sortedJson(parts) : JSON.stringify(parts);
   return key.length <= IDENTITY_KEY_CHARS_MAX ? key : `["${sha256Hex(key)}"]`;

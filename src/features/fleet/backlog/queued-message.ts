@@ -1,7 +1,7 @@
 /** Builds the messages that clients add to the backlog: while the fleet is down, or inside a transaction of their own. */
 import { checkArgument, getField, is } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { acceptSendOptions, type SendOptions, warnOfConflict } from '../engine/client/send-options.ts';
+import { acceptSendOptions, refuseConflict, type SendOptions } from '../engine/client/send-options.ts';
 import type { Receipt } from '../engine/flow.ts';
 import { acceptPayload } from '../engine/storage/payloads.ts';
 import type { PostgresClient } from '../engine/transactions/types.ts';
@@ -34,8 +34,7 @@ export async function sendInTransaction(
   const message = toQueuedMessage(withChosenId(request, fields), fields);
   const id = message.id as Receipt['id'];
   if (await queue(message, transaction)) return { id, queued: true };
-  warnOfConflict(contract.type, id);
-  return { id, conflict: true };
+  return refuseConflict<Receipt>(contract.type, { id, conflict: true }, options);
 }
 
 /** Gives the request a client-chosen id. `afterBacklog` makes the fleet accept all queued messages before this one. */
@@ -45,8 +44,8 @@ export function withChosenId(request: SendRequest, { field, user }: KeyFields): 
 }
 
 /** Validates the message, because the fleet cannot reject it to the sender later. */
-export function toQueuedMessage(request: SendRequest & { readonly id: string }, { user }: KeyFields): QueuedMessage {
-  const { op: _op, token: _token, afterBacklog: _after, delayMs, ttl, ...rest } = request;
+export function toQueuedMessage(request: SendRequest & { readonly id: string }, { user, defaultTtl }: KeyFields): QueuedMessage {
+  const { op: _op, token: _token, afterBacklog: _after, delayMs, ttl = defaultTtl, ...rest } = request;
   // Durations become absolute times, because they count from now and not from when the fleet takes the message.
   const now = Date.now();
   const message = {

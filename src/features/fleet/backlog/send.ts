@@ -38,7 +38,7 @@ export function createChosenIdSender(
     // An empty `traceparent` keeps the message from joining this process's active span, which is not the client's.
     const [, accepted] = acceptInput(inputs, contract, data, { traceparent: '', ...options, ...sender }, newId());
     // A fleet in which no contract names a user has no ids per user. A generated id needs none.
-    const field = contract.idempotency === 'id' ? undefined : getField(contract.parse(data), contract.idempotency);
+    const field = contract.idempotencyField === null ? undefined : getField(contract.parse(data), contract.idempotencyField);
     const isIdCommon = !hasUsers && user !== undefined && isGeneratedId(options.id ?? '', { type, key, field, user });
     const input: Input = isIdCommon ? { ...accepted, isIdCommon } : accepted;
     // Using the client's key also deduplicates the message against those that other senders sent under the same key.

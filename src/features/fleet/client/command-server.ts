@@ -145,6 +145,7 @@ export class CommandServer {
       start: ({ name, from }) => log.start(name, from),
       read: async ({ after, wait }) => limitPageSize(await log.read(after, wait)),
       acknowledge: ({ name, number }) => log.acknowledge(name, number),
+      unsubscribe: ({ name }) => log.unsubscribe(name),
       mesh: (asked) => this.#mesh.answer(asked),
       'mesh-2': (asked) => this.#mesh.answer(asked),
       gather: (asked) => this.#mesh.answer(asked),
@@ -203,7 +204,7 @@ export class CommandServer {
     // - An explicit `key` is used as it is.
     // - A message with an `id`, or with a value in its contract's idempotency field, is deduplicated by that and gets no key.
     // - Any other message gets the client's `defaultKey`, or else the request's token.
-    const hasOwnKey = contract.idempotency !== 'id' && Object.hasOwn(Object(data) as object, contract.idempotency);
+    const hasOwnKey = contract.idempotencyField !== null && Object.hasOwn(Object(data) as object, contract.idempotencyField);
     const options = {
       id,
       ...pickDeliveryOptions(request),
@@ -214,7 +215,8 @@ export class CommandServer {
       ...(user !== undefined && { user }),
     };
     const sendOptions = { ...options, key: key ?? (hasOwnKey || id !== undefined ? undefined : (request.defaultKey ?? token)) };
-    return flow.send(contract, data, sendOptions);
+    // The receipt reports a conflict, and the client decides whether that is an error.
+    return flow.send(contract, data, { ...sendOptions, onConflict: 'first' });
   }
 }
 

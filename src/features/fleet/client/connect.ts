@@ -7,7 +7,7 @@ import { type FlowStatus, namedUser } from '../engine/core/index.ts';
 import type { ApprovalRequest } from '../engine/approvals/approval-store.ts';
 import type { MessageId, Receipt, ResultOptions, UserMethodName } from '../engine/flow.ts';
 import { type MessageMethods, messageMethods } from '../engine/client/message-methods.ts';
-import { aMessageId, type OnBehalf, type SendOptions, calledId, warnOfConflict } from '../engine/client/send-options.ts';
+import { aMessageId, type OnBehalf, type SendOptions, refuseConflict } from '../engine/client/send-options.ts';
 import { userView } from '../engine/client/user-view.ts';
 import { encodeValue } from '../engine/storage/values.ts';
 import type { QueueingConnection } from '../backlog/client.ts';
@@ -20,7 +20,7 @@ import type { ChoosingGather } from '../mesh/gather/gather-method.ts';
 import type { FleetMesh } from '../mesh/types.ts';
 import { type ScheduleControl, scheduleControl, type ScheduleRequests } from '../schedules/control.ts';
 import { remoteAccess } from './remote-access.ts';
-import { subscribe, type SubscribeOptions, type Subscriber } from '../subscriptions.ts';
+import { subscribe, type SubscribeOptions, type Subscriber, unsubscribe } from '../subscriptions.ts';
 import { remoteUsers, tokenMethods } from '../users/methods.ts';
 import type { UserTokenMethods } from '../users/token-types.ts';
 import type { UserMethods } from '../users/types.ts';
@@ -67,6 +67,8 @@ export interface FleetClient extends FlagControl, MessageMethods, ScheduleContro
    * with its error and leaves the cursor before that output.
    */
   subscribe<C extends Contract>(options: SubscribeOptions<C>, subscriber: Subscriber<C>): Promise<void>;
+  /** Deletes a subscription, so that the fleet no longer keeps its unread outputs. False if there is none with this name. */
+  unsubscribe(name: string): Promise<boolean>;
 }
 
 export function createMeshClient(connection: FleetConnection, gather: ChoosingGather = gatherThrough(connection)): MeshClient {
@@ -93,8 +95,7 @@ export function createFleetClient(
     const request = buildSendRequest(contract, given, callOptions);
     const receipt = await (queueing?.send(request, { ...readKeyFields(contract, request), mayQueue }) ??
       connection.request(request));
-    if (receipt.conflict === true) warnOfConflict(contract.type, receipt.id);
-    return receipt;
+    return refuseConflict(contract.type, receipt, callOptions);
   };
   const schedules: AsyncHandlers<ScheduleRequests> = {
     schedules: (query) => connection.request({ op: 'schedules', ...query }),
@@ -118,7 +119,7 @@ export function createFleetClient(
     // A call is never queued (`mayQueue` is false), because its caller waits for the result anyway.
     call: async (contract, data, callOptions) => {
       const receipt = await send(contract, data, callOptions, false);
-      return client.result<never>(calledId(contract.type, receipt, callOptions));
+      return client.result<never>(receipt.id);
     },
     ...scheduleControl(schedules),
     forUser: (id) => ({ ...userView(client, id), ...scheduleControl(schedules, id) }),
@@ -155,6 +156,7 @@ export function createFleetClient(
       return connection.request({ op: 'cancel', id });
     },
     status: () => connection.request({ op: 'status' }),
+    unsubscribe: (name) => unsubscribe(connection.outputLog(), name),
     async subscribe(callOptions, subscriber) {
       const given: unknown = callOptions?.contracts; // `subscribe` validates the options
       const wanted = Array.isArray(given) ? given.filter(isContract) : [];

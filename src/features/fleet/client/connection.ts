@@ -173,6 +173,7 @@ export class FleetConnection {
           return [];
         }),
       acknowledge: (name, number) => this.request({ op: 'acknowledge', name, number, ...origin }),
+      unsubscribe: (name) => this.request({ op: 'unsubscribe', name }),
     };
   }
 }

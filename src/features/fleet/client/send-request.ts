@@ -7,10 +7,11 @@ import { requireUser } from '../engine/client/user-addresses.ts';
 import { namedUser } from '../engine/core/index.ts';
 import type { SendRequest } from './wire.ts';
 
-/** The value of the contract's idempotency field and the `userKey` of the message, if it has them. */
+/** What its contract gives a message, if anything: the value of the idempotency field, the `userKey` and the default `ttl`. */
 export interface KeyFields {
   readonly field?: unknown;
   readonly user?: string | undefined;
+  readonly defaultTtl?: number | undefined;
 }
 
 export function buildSendRequest(contract: Contract, data: unknown, given: string | SendOptions | undefined): SendRequest {
@@ -34,7 +35,8 @@ export function readKeyFields(contract: Contract, { data, user, isUserFixed }: S
   const value = contract.parse(data) as Readonly<Record<string, unknown>>;
   if (isUserFixed === true) requireUser(contract, value, user);
   return {
-    field: contract.idempotency === 'id' ? undefined : value[contract.idempotency],
+    field: contract.idempotencyField === null ? undefined : value[contract.idempotencyField],
     user: namedUser(contract, value) ?? user,
+    defaultTtl: contract.defaultTtl,
   };
 }

@@ -67,6 +67,7 @@ export interface FleetRequests extends TokenRequests, FlagRequests, ScheduleRequ
   start(request: { name: string; from?: 'earliest' | 'latest' }): number;
   read(request: { after: number; wait: boolean }): readonly LoggedOutput[];
   acknowledge(request: { name: string; number: number }): void;
+  unsubscribe(request: { name: string }): boolean;
   mesh(request: MeshRequest): unknown;
   'mesh-2'(request: MeshRequest): unknown;
   gather(request: GatherWireRequest): unknown;

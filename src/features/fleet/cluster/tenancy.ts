@@ -9,6 +9,7 @@ import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.
 import { type Database, retryDuringOutage, postgresBackend } from '../../../runtime/postgres/index.ts';
 import { unlessAborted } from '../client/abort.ts';
 import type { PreviousOwnerState, Leases } from './roster.ts';
+import { sharedTurn } from './shared-turn.ts';
 import type { HeldHost, HostLease, LeasedHost } from './types.ts';
 
 /**
@@ -30,8 +31,8 @@ export interface TenancyOptions {
   readonly leases: Leases;
   hasLease(): boolean;
   /**
-   * Runs `task` under a mutex that all tenancies of this node share. It keeps the node from running two handlers that are
-   * suspected of crashing the process at the same time; see `#createHostLease`.
+   * Runs `task` under a mutex that all tenancies of this node share. It keeps the node from running the suspects of two
+   * hosts at the same time; see `#createHostLease`.
    */
   inTurn<T>(task: () => Promise<T>): Promise<T>;
   onOpened(host: string): void;
@@ -144,16 +145,17 @@ export class Tenancy {
         if (!options.hasLease()) this.lose();
         return !lost.aborted;
       },
-      isolate: (run) =>
+      isolate: sharedTurn((runAll) =>
         options.inTurn(async () => {
           lost.throwIfAborted();
           await setIsolating(true);
           try {
-            return await unlessAborted(run(), lost); // a handler that ignores its abort signal must not keep the mutex
+            await unlessAborted(runAll(), lost); // a handler that ignores its abort signal must not keep the mutex
           } finally {
             await setIsolating(false).catch(() => {}); // fails only if the lease is lost
           }
         }),
+      ),
       failed: (error) => this.lose(options.hasLease() ? { kind: 'failed', error } : { kind: 'lost' }),
     };
   }

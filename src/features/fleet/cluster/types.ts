@@ -175,8 +175,8 @@ export interface HostLease {
   /** Whether the previous owner died inside `isolate`. Only then can the crash be blamed on a message of this host. */
   readonly wasIsolating: boolean;
   /**
-   * Runs the handler of a message that is suspected of killing the process. The node runs only one such handler at a time, across
-   * all its hosts.
+   * Runs the handler of a message that is suspected of killing the process. The node runs such handlers for only one of its
+   * hosts at a time.
    */
   isolate<T>(run: () => Promise<T>): Promise<T>;
   /**

@@ -26,7 +26,7 @@ export function startUpkeep(
       cluster: node.fleet.id,
       signal,
       readState: (key) => unlessAborted(partitions.readState(plan, key), signal),
-      send: (contract, data, key) => unlessAborted(partitions.flow.send(contract, data, key), signal),
+      send: (contract, data, key) => unlessAborted(partitions.flow.send(contract, data, { key, onConflict: 'first' }), signal),
     };
     for (let reported: string | null = null; !signal.aborted;) {
       const problem = await tidyNode(upkeep).then(() => null, errorMessage);

@@ -46,9 +46,12 @@ export class FleetHost {
     const flow = await openEngine(
       {
         ...options,
+        keepOutputs: options.keepOutputs ?? Infinity, // the log applies the default, because it knows the subscriptions
         onOutput: (output) => {
           const { number, message } = output;
           this.log.wake();
+          // If it fails, as when the fleet closes, a later output repeats it.
+          if (options.keepOutputs === undefined) this.log.trim(number).catch(() => {});
           report?.({
             kind: 'output',
             number,

@@ -149,7 +149,7 @@ export class FleetShard implements RemoteCalls {
         contract,
         request,
         // An empty `traceparent` starts a new trace instead of continuing the active span.
-        { key: `shard/${idempotencyKey}`, traceparent: '', ...(user !== undefined && { user }) },
+        { key: `shard/${idempotencyKey}`, onConflict: 'first', traceparent: '', ...(user !== undefined && { user }) },
         cause,
       ));
       return await flow.result(id, signal);

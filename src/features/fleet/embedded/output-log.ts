@@ -1,8 +1,8 @@
 /** Gives subscriptions access to the output log of a fleet that runs in this process, and stores their cursors. */
-import { OverloadedError } from '../../../core/kernel/index.ts';
-import { FLOW_ACTOR, KEEP_OUTPUTS, type OutputRelease } from '../engine/core/index.ts';
+import { InvalidOptionError, OverloadedError } from '../../../core/kernel/index.ts';
+import { type ExpiryRequest, FLOW_ACTOR, KEEP_OUTPUTS, type OutputRelease } from '../engine/core/index.ts';
 import type { Flow } from '../engine/index.ts';
-import { type CursorMove, MoveCursor } from '../core/index.ts';
+import { type CursorMove, MoveCursor, NO_CURSOR } from '../core/index.ts';
 import type { LoggedOutput, OutputLog, SubscribeOptions } from '../subscriptions.ts';
 import { askCursor } from '../ask.ts';
 
@@ -64,6 +64,27 @@ export class LocalOutputLog implements OutputLog {
 
   acknowledge(name: string, number: number): Promise<void> {
     return this.#move({ name, after: number, how: 'advance' });
+  }
+
+  async unsubscribe(name: string): Promise<boolean> {
+    if (this.#sinks.has(name)) {
+      throw new InvalidOptionError(`unsubscribe: ${name} is a sink of the fleet: first remove it from "sinks" in fleet()`);
+    }
+    if ((await askCursor((await this.#flow).host, name)) === null) return false;
+    await this.#move({ name, after: NO_CURSOR, how: 'set' });
+    return true;
+  }
+
+  /**
+   * For a fleet without `keepOutputs`: call it for each new output. It deletes the outputs beyond the default number that every
+   * subscription has read.
+   */
+  async trim(last: number): Promise<void> {
+    if (last <= KEEP_OUTPUTS || last % this.#releaseStep !== 0) return;
+    const { host } = await this.#flow;
+    const through = Math.min(last - KEEP_OUTPUTS, (await askCursor(host, null)) ?? last);
+    const request: ExpiryRequest = { do: 'expire', outputs: { through } };
+    await host.submit!(FLOW_ACTOR, [request]);
   }
 
   /** Wakes the reads that are waiting for an output. */

@@ -28,7 +28,7 @@ export interface FlowOutput<O extends Contract = Contract> {
 export interface Receipt<R = unknown> {
   /** The id for `result`, `signal`, `cancel` and `skein explain`. A repeated idempotency key gives the id of the first message. */
   readonly id: MessageId<R>;
-  /** Present if the idempotency key belongs to an earlier message with different data. The new data was not sent. */
+  /** With `onConflict: 'first'`: present if the idempotency key belongs to an earlier message with different data. The new data was not sent. */
   readonly conflict?: true;
   /** Present if the id or key belongs to an earlier message that has failed. Sending does not retry it. */
   readonly state?: 'failed';
@@ -70,7 +70,7 @@ export interface SharedFlowOptions extends Pick<HostOptions, 'rules' | 'onAlert'
   readonly slo?: { readonly p95: number; readonly until: Contract };
   /** Pauses all agents once they have together reported this much with `spend`. Default: no limit. */
   readonly budget?: Budget;
-  /** The number of outputs that `outputs()` can still return, or `Infinity`. Default: 100,000, and with `retention` only those of its period. */
+  /** The number of outputs that `outputs()` can still return, or `Infinity`. Default: 100,000, and with `retention` only those of its period, as well as those that a subscription has not read. */
   readonly keepOutputs?: number;
   /** How long `result` can return the result of a finished input, in milliseconds, or `Infinity`. Default: one day. */
   readonly keepResultsMs?: number;
@@ -117,10 +117,10 @@ export interface Flow<O extends Contract = Contract, Types extends string = stri
    * Sends a copy of the data, and resolves once the message is durable. Waits while a queue is three quarters full.
    *
    * `key` is the idempotency key. It defaults to the contract's `idempotency` field, or else is random. A message with a repeated
-   * key is ignored. If its data differs, there is a process warning and the receipt has `conflict`. Pass `SendOptions` in place
-   * of the key to also choose the message's id, attributes, delay and priority.
+   * key is ignored. Pass `SendOptions` in place of the key to also choose the message's id, attributes, delay and priority.
    *
    * @throws InvalidDataError if the data violates the contract, or the contract is neither an input nor offered.
+   * @throws SkeinError with the code `idempotency-conflict` if an earlier message has its id or key, but different data.
    */
   send<T, R, I = never, N extends string = string>(
     contract: Contract<T, R, I, N> & Accepted<N, Types>,

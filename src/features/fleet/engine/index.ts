@@ -145,8 +145,7 @@ export {
   type SendOptions,
   type DeliveryOptions,
   toSendOptions,
-  calledId,
-  warnOfConflict,
+  refuseConflict,
   type pickDeliveryOptions,
   type DELIVERY_NAMES,
 } from './client/send-options.ts';

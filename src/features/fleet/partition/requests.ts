@@ -62,6 +62,7 @@ export interface PartitionRequests {
   start(request: { name: string; from?: 'earliest' | 'latest' }): number;
   read(request: { after: number; wait: boolean }): readonly LoggedOutput[];
   acknowledge(request: { name: string; number: number }): void;
+  unsubscribe(request: { name: string }): boolean;
 }
 
 export type PartitionRequest<Name extends keyof PartitionRequests = keyof PartitionRequests> = QuestionOf<

@@ -35,7 +35,7 @@ import { messageMethods, withMessageId } from '../engine/client/message-methods.
 import { aName } from '../engine/operations/operations.ts';
 import { acceptPayload } from '../engine/storage/payloads.ts';
 import { newId, resultWithin } from '../engine/client/real-time.ts';
-import { aMessageId, deriveMessageId, calledId, warnOfConflict } from '../engine/client/send-options.ts';
+import { aMessageId, deriveMessageId, refuseConflict } from '../engine/client/send-options.ts';
 import { openSigner } from '../engine/approvals/signer.ts';
 import { encodeValue } from '../engine/storage/values.ts';
 import { askFlow } from '../engine/ask.ts';
@@ -104,7 +104,7 @@ export class FleetRouter {
       send: (contract: Contract, data: unknown, options?: string | SendOptions) => this.#send(contract, data, options, false),
       call: async (contract: Contract, data: unknown, options?: string | SendOptions) => {
         const receipt = await this.#send(contract, data, options, true);
-        return this.#result(calledId(contract.type, receipt, options));
+        return this.#result(receipt.id);
       },
       result: (id: string, options?: ResultOptions) =>
         resultWithin(
@@ -161,8 +161,7 @@ export class FleetRouter {
     const contract = requireInputContract(this.#inputContracts, input.type);
     const sender = contract.wrapsOutput === true ? this.#prioritySender : this.#sender;
     const receipt = await sender.send(contract, isCall ? { ...input, isCall } : input);
-    if (receipt.conflict === true) warnOfConflict(input.type, receipt.id);
-    return receipt;
+    return refuseConflict(input.type, receipt, options);
   }
 
   /** Resolves `given`, which may be a sender-chosen id, to the message's internal id, and calls `use` with that. */
@@ -320,6 +319,7 @@ export class FleetRouter {
         return unlessAborted(page, signal).catch((error: unknown) => (signal?.aborted === true ? [] : Promise.reject(error)));
       },
       acknowledge: (name, number) => link.requestUntilAnswered(OUTPUT_PARTITION, { op: 'acknowledge', name, number }),
+      unsubscribe: (name) => link.requestUntilAnswered(OUTPUT_PARTITION, { op: 'unsubscribe', name }),
     };
   }
 

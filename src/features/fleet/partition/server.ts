@@ -146,6 +146,7 @@ export class PartitionServer {
       start: ({ name, from }) => log.start(name, from),
       read: async ({ after, wait }) => takeBatch(await log.read(after, wait)),
       acknowledge: ({ name, number }) => log.acknowledge(name, number),
+      unsubscribe: ({ name }) => log.unsubscribe(name),
     };
 
     return dispatchRequest<PartitionRequests, typeof asked.op>(asked.op, asked, handlers, () => {

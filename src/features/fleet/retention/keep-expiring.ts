@@ -65,7 +65,18 @@ export function keepRecordsExpiring(
   }
   // The first partition has the output log.
   if (retention !== undefined && expiresOutputs) {
-    loops.push(repeat('expiring outputs', retention.maxAgeMs, (all) => expireOutputs(all[0]!, retention.maxAgeMs)));
+    let reported: string | undefined;
+    loops.push(
+      repeat('expiring outputs', retention.maxAgeMs, async (all) => {
+        const holder = await expireOutputs(all[0]!, retention.maxAgeMs);
+        if (holder !== undefined && holder !== reported) {
+          warn(
+            `outputs are kept past the retention period, because the subscription ${holder} has not read them. If it is no longer used, run: skein subscribe ${holder} --delete`,
+          );
+        }
+        reported = holder;
+      }),
+    );
   }
   if (idleStateMs !== undefined) {
     loops.push(repeat('expiring idle states', idleStateMs, (all) => expireIdleStates(all, plans, idleStateMs, signal)));

@@ -11,7 +11,7 @@ import type { ScheduleAddress, ScheduleChange } from './stored-schedules.ts';
 const NAME_CHARS_MAX = 200;
 
 /** The options of `setSchedule`. */
-export interface SetScheduleOptions<T = unknown, I = never> extends Pick<Schedule, 'cron' | 'timeZone' | 'catchUp'> {
+export interface SetScheduleOptions<T = unknown, I = never> extends Pick<Schedule, 'cron' | 'timeZone' | 'catchUp' | 'overlap'> {
   /** Identifies the schedule, in at most 200 characters. Each end user has their own names. */
   readonly name: string;
   /** The contract of the message: one that `send` accepts. */
@@ -79,9 +79,9 @@ export function scheduleControl(fleet: AsyncHandlers<ScheduleRequests>, userId?:
     },
     async setSchedule(schedule) {
       checkOptions('setSchedule', schedule, { ...SCHEDULE_RULES, name: is.required(aName), data: is.required(someJson) });
-      const { name, cron, timeZone = 'UTC', catchUp = 'latest', contract } = schedule;
+      const { name, cron, timeZone = 'UTC', catchUp = 'latest', overlap, contract } = schedule;
       const data = acceptPayload(schedule.data, `the data of the schedule ${name}`);
-      const settings = { cron, timeZone, catchUp, type: contract.type, data };
+      const settings = { cron, timeZone, catchUp, ...(overlap === 'skip' && { overlap }), type: contract.type, data };
       await fleet.schedule({ name, user, change: { do: 'set', settings }, token: randomUUID() });
     },
     pauseSchedule: (name) => change('pause', name),

@@ -14,11 +14,13 @@ const CLOCK_NOISE_MS = 1_000;
 export const CORRECTION_MS: number = 3 * 3_600_000;
 
 export type CatchUp = 'latest' | 'all' | 'none';
+export type Overlap = 'allow' | 'skip';
 
 export interface RecurrenceOptions {
   readonly cron: string;
   readonly timeZone?: string;
   readonly catchUp?: CatchUp;
+  readonly overlap?: Overlap;
 }
 
 interface Advance {
@@ -35,12 +37,18 @@ export class Recurrence {
   readonly cron: string;
   readonly timeZone: string;
   readonly catchUp: CatchUp;
+  readonly overlap: Overlap;
   /** A schedule whose pattern changes starts from the present. */
   readonly pattern: string;
   readonly #cron: Cron;
 
   /** Throws `InvalidOptionError` for a bad expression or time zone. */
-  constructor(owner: string, { cron, timeZone = 'UTC', catchUp = 'latest' }: RecurrenceOptions) {
+  constructor(owner: string, { cron, timeZone = 'UTC', catchUp = 'latest', overlap = 'allow' }: RecurrenceOptions) {
+    if (catchUp === 'all' && overlap === 'skip') {
+      throw new InvalidOptionError(
+        `${owner}: overlap: 'skip' would drop the ticks that catchUp: 'all' sends. To handle every tick in turn, remove "overlap" and give the agent order: 'all'`,
+      );
+    }
     // The croner library would read text with a colon as a single date, so reject it.
     const checked = cron.includes(':')
       ? { valid: false, message: 'it has a colon' }
@@ -53,6 +61,7 @@ export class Recurrence {
     this.cron = cron;
     this.timeZone = timeZone;
     this.catchUp = catchUp;
+    this.overlap = overlap;
     this.pattern = `${cron} ${timeZone}`;
     this.#cron = new Cron(cron, { timezone: timeZone, fixedTimeRule: 'no-wildcard' });
     if (this.next(0) === null) throw new InvalidOptionError(`${owner}: the schedule "${cron}" matches no date`);

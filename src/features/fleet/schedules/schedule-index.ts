@@ -136,7 +136,7 @@ export class ScheduleIndex {
   }
 }
 
-function toEntry({ data: _data, after, ...schedule }: StoredSchedule): Entry {
+function toEntry({ data: _data, lastReport: _lastReport, after, ...schedule }: StoredSchedule): Entry {
   const now = Date.now();
   const next = schedule.paused ? null : sharedRecurrence(schedule).next(after);
   // A report resets a time that was stored before a correction of the clock.

@@ -17,6 +17,8 @@ export interface ScheduleStatus {
   readonly timeZone: string;
   /** Which missed ticks are sent. */
   readonly catchUp: CatchUp;
+  /** Present if it skips a tick while its last one is open. */
+  readonly overlap?: 'skip';
   /** The type of the contract that it sends. */
   readonly type: string;
   /** Whether `pauseSchedule` has stopped it. */
@@ -55,9 +57,19 @@ export function mergePages(pages: readonly SchedulePage[], limit: number): Sched
 /** Adds the schedules of the definition to a page of the stored ones. */
 export function withDefined(stored: SchedulePage, timetables: readonly Timetable[], query: ScheduleQuery): SchedulePage {
   const defined = timetables.map((timetable): ScheduleStatus => {
-    const { name, cron, timeZone, catchUp, contract } = timetable;
+    const { name, cron, timeZone, catchUp, overlap, contract } = timetable;
     const nextAt = timetable.next(Date.now());
-    return { name, cron, timeZone, catchUp, type: contract.type, paused: false, nextAt, defined: true };
+    return {
+      name,
+      cron,
+      timeZone,
+      catchUp,
+      ...(overlap === 'skip' && { overlap }),
+      type: contract.type,
+      paused: false,
+      nextAt,
+      defined: true,
+    };
   });
   return mergePages([pageOf(defined, query), stored], query.limit);
 }

@@ -6,10 +6,11 @@
 import { is, type OptionRules } from '../../../core/kernel/index.ts';
 import { aContract, type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 import { agent } from '../engine/open.ts';
-import type { Agent } from '../engine/index.ts';
+import type { Agent, AgentContext } from '../engine/index.ts';
 import { acceptPayload } from '../engine/storage/payloads.ts';
+import { runServices } from '../engine/execution/context-services.ts';
 import { deriveWorkId, withWork } from '../engine/execution/work-ids.ts';
-import { Recurrence } from './recurrence.ts';
+import { type Overlap, Recurrence } from './recurrence.ts';
 
 /** A message that a fleet sends to its own agents at the times of a cron expression. */
 export interface Schedule<T = unknown> {
@@ -26,6 +27,11 @@ export interface Schedule<T = unknown> {
    * `none`. A tick that is less than a minute late is always sent.
    */
   readonly catchUp?: 'latest' | 'all' | 'none';
+  /**
+   * With `skip`, a tick is not sent while the previous one, or a message that it has emitted or called, is unfinished. A dead letter
+   * counts as finished. It cannot be combined with `catchUp: 'all'`. Default: `allow`.
+   */
+  readonly overlap?: 'allow' | 'skip';
   /** Identifies the schedule across restarts. Default: the contract's type, so two schedules of one contract need names. */
   readonly name?: string;
 }
@@ -36,6 +42,7 @@ export const SCHEDULE_RULES: OptionRules<Schedule> = {
   contract: is.required(aContract),
   data: is.required(is.anything),
   catchUp: is.oneOf('latest', 'all', 'none'),
+  overlap: is.oneOf('allow', 'skip'),
   name: is.matching(/^[\w.-]{1,128}$/, 'at most 128 letters, digits, dots, hyphens and underscores'),
 };
 
@@ -66,17 +73,27 @@ export class Timetable extends Recurrence {
   }
 }
 
+const WARNED_MAX = 10_000;
+/** The reports whose open tick has caused a warning, so that each causes only one. */
+const warnedOfOpen = new Set<string>();
+
+interface TimetableState {
+  readonly pattern: string;
+  readonly after: number;
+  readonly lastReport?: string;
+}
+
 export function scheduleAgent(fleet: string, timetables: readonly Timetable[], warn?: (detail: string) => void): Agent {
   /** By schedule: the stored time for which the last warning was logged. */
   const warned = new Map<string, number>();
   const outputs = [...new Map(timetables.map(({ contract }) => [contract.type, contract])).values(), ClockReport];
-  const options = { inputs: [ClockReport], outputs, state: { pattern: '', after: 0 } };
-  return agent('skein-schedule', options, (report, ctx) => {
+  const options = { inputs: [ClockReport], outputs, state: { pattern: '', after: 0 } as TimetableState };
+  return agent('skein-schedule', options, async (report, ctx) => {
     const timetable = timetables.find(({ name }) => name === report.schedule);
     if (timetable === undefined) return ctx.setState(null); // the schedule was removed while the report was queued
     const { pattern } = timetable;
     const stored = ctx.state.pattern === pattern ? ctx.state.after : null;
-    const { ticks, after, hasMore, isWaiting } = timetable.advance(stored, report.now, ctx.now);
+    const { ticks: due, after, hasMore, isWaiting } = timetable.advance(stored, report.now, ctx.now);
 
     if (isWaiting && warned.get(timetable.name) !== after) {
       warned.set(timetable.name, after);
@@ -87,12 +104,41 @@ export function scheduleAgent(fleet: string, timetables: readonly Timetable[], w
       );
     }
 
+    const { ticks, lastReport } = await withoutOverlap(ctx, timetable, due, ctx.state.lastReport, warn);
     for (const tick of ticks) {
       const workId = deriveWorkId('tick', fleet, timetable.name, tick);
       ctx.emit(withWork(timetable.contract, { workId }), timetable.dataAt(tick));
     }
     // Send the report to this agent again, to emit the next batch of ticks.
     if (hasMore) ctx.emit(ClockReport, report);
-    ctx.setState({ pattern, after });
+    ctx.setState({ pattern, after, ...(lastReport !== undefined && { lastReport }) });
   });
+}
+
+/**
+ * Applies a schedule's `overlap` to the ticks that are due. A tick belongs to the input that reported the time, so `lastReport`, the
+ * id of the last report that sent one, tells whether it is still open. Store the returned one with the ticks.
+ */
+export async function withoutOverlap(
+  ctx: Pick<AgentContext, 'message' | 'step'>,
+  { name, overlap }: { readonly name: string; readonly overlap?: Overlap },
+  due: readonly number[],
+  lastReport: string | undefined,
+  warn: ((detail: string) => void) | undefined,
+): Promise<{ readonly ticks: readonly number[]; readonly lastReport: string | undefined }> {
+  if (overlap !== 'skip') return { ticks: due, lastReport: undefined };
+  if (due.length === 0) return { ticks: due, lastReport };
+
+  const { hasOpenWork } = runServices(ctx)!;
+  if (lastReport === undefined || !(await ctx.step('is the last tick open', () => hasOpenWork?.(lastReport) ?? false))) {
+    return { ticks: due.slice(-1), lastReport: ctx.message.correlation };
+  }
+  if (warnedOfOpen.has(lastReport)) return { ticks: [], lastReport };
+
+  if (warnedOfOpen.size === WARNED_MAX) warnedOfOpen.clear();
+  warnedOfOpen.add(lastReport);
+  // The name of a user's schedule is their data, and stays out of the log.
+  const schedule = ctx.message.user === undefined ? `the schedule ${name}` : "a user's schedule";
+  warn?.(`${schedule} skips its ticks until its last one has ended: see skein explain ${lastReport}`);
+  return { ticks: [], lastReport };
 }

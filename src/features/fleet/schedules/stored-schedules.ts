@@ -12,6 +12,7 @@ import { deriveWorkId, withWork } from '../engine/execution/work-ids.ts';
 import { type Agent, agent, NonRetryableError } from '../engine/open.ts';
 import type { AgentCalls } from '../mesh/gather/gather-agents.ts';
 import { type CatchUp, Recurrence } from './recurrence.ts';
+import { withoutOverlap } from './schedules.ts';
 
 const SHARED_RECURRENCES_MAX = 2_000;
 
@@ -25,6 +26,7 @@ export interface ScheduleSettings {
   readonly cron: string;
   readonly timeZone: string;
   readonly catchUp: CatchUp;
+  readonly overlap?: 'skip';
   readonly type: string;
   /** As it was given, so that the defaults of the current contract apply. */
   readonly data: Json;
@@ -36,6 +38,8 @@ export interface StoredSchedule extends ScheduleSettings {
   readonly paused: boolean;
   /** The time up to which ticks have been sent. */
   readonly after: number;
+  /** See `withoutOverlap`. */
+  readonly lastReport?: string;
 }
 
 export type ScheduleChange =
@@ -54,9 +58,10 @@ const ScheduleCommand = defineContract(
 const recurrences = new Map<string, Recurrence>();
 
 /** Many schedules have the same settings, and validating those is slow. */
-export function sharedRecurrence({ cron, timeZone, catchUp }: Omit<ScheduleSettings, 'type' | 'data'>): Recurrence {
-  const key = JSON.stringify([cron, timeZone, catchUp]);
-  const recurrence = recurrences.get(key) ?? new Recurrence('setSchedule', { cron, timeZone, catchUp });
+export function sharedRecurrence({ cron, timeZone, catchUp, overlap }: Omit<ScheduleSettings, 'type' | 'data'>): Recurrence {
+  const key = JSON.stringify([cron, timeZone, catchUp, overlap]);
+  const recurrence =
+    recurrences.get(key) ?? new Recurrence('setSchedule', { cron, timeZone, catchUp, overlap: overlap ?? 'allow' });
   if (recurrences.size === SHARED_RECURRENCES_MAX) recurrences.clear();
   recurrences.set(key, recurrence);
   return recurrence;
@@ -85,16 +90,18 @@ export async function commandSchedule(
 }
 
 /** `contracts`: those that can be scheduled. */
-export function storedSchedulesAgent(fleet: string, contracts: readonly Contract[]): Agent {
+export function storedSchedulesAgent(fleet: string, contracts: readonly Contract[], warn?: (detail: string) => void): Agent {
   const options = { offers: [ScheduleCommand], outputs: contracts, concurrency: 64, breaker: false } as const;
-  return agent(SCHEDULES_AGENT, { ...options, state: null as StoredSchedule | null }, ({ key, name, command }, ctx) => {
+  return agent(SCHEDULES_AGENT, { ...options, state: null as StoredSchedule | null }, async ({ key, name, command }, ctx) => {
     const stored = ctx.state;
     if (command.do === 'set') {
-      // Setting a schedule again, as an application may at each start, keeps its missed ticks and its pause.
+      // Setting a schedule again, as an application may at each start, keeps its missed ticks, its pause and its open tick.
       const { cron, timeZone } = command.settings;
       const after = stored?.cron === cron && stored.timeZone === timeZone ? stored.after : ctx.now;
       const { user } = ctx.message;
-      ctx.setState({ ...command.settings, name, ...(user !== undefined && { user }), paused: stored?.paused ?? false, after });
+      const { paused = false, lastReport } = stored ?? {};
+      const kept = { paused, after, ...(lastReport !== undefined && { lastReport }) };
+      ctx.setState({ ...command.settings, name, ...(user !== undefined && { user }), ...kept });
       return stored !== null;
     }
     if (stored === null) return false;
@@ -106,10 +113,11 @@ export function storedSchedulesAgent(fleet: string, contracts: readonly Contract
     } else if (command.do === 'resume' && stored.paused) {
       ctx.setState({ ...stored, paused: false, after: Math.max(stored.after, ctx.now) });
     } else if (command.do === 'tick' && !stored.paused) {
-      const { ticks, after } = sharedRecurrence(stored).advance(stored.after, command.now, ctx.now);
+      const { ticks: due, after } = sharedRecurrence(stored).advance(stored.after, command.now, ctx.now);
       const contract = requireAccepted(contracts, stored);
+      const { ticks, lastReport } = await withoutOverlap(ctx, stored, due, stored.lastReport, warn);
       for (const tick of ticks) ctx.emit(withWork(contract, { workId: deriveWorkId('tick', fleet, key, tick) }), stored.data);
-      ctx.setState({ ...stored, after });
+      ctx.setState({ ...stored, after, ...(lastReport !== undefined && { lastReport }) });
     }
     return true;
   });

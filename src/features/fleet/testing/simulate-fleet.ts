@@ -93,7 +93,7 @@ function createSimulatedFleet(world: World): SimulatedFleet {
   /** Adds an idempotency key, since the simulation may repeat the call. A contract with an idempotency field needs none. */
   const keyFor = (contract: Contract, how: string | SendOptions | undefined): SendOptions => {
     const { key, trace, options, isUserFixed } = acceptSendOptions(how, false);
-    const needsKey = contract?.idempotency === 'id' && options?.name === undefined;
+    const needsKey = contract?.idempotencyField === null && options?.name === undefined;
     const onConflict = typeof how === 'object' ? how.onConflict : undefined;
     return { isUserFixed, onConflict, key: key ?? (needsKey ? newKey() : undefined), ...trace, ...toSendOptions(options) };
   };

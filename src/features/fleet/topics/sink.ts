@@ -122,7 +122,12 @@ export class SinkRunner {
     output?: LoggedOutput['message'],
   ): Promise<void> {
     const { traceparent = '', user } = output ?? {};
-    await this.#fleet.methods.send(RefusedOutput, letter, { key, traceparent, ...(user !== undefined && { user }) });
+    await this.#fleet.methods.send(RefusedOutput, letter, {
+      key,
+      onConflict: 'first',
+      traceparent,
+      ...(user !== undefined && { user }),
+    });
     warn(`${letter.problem}: see skein dlq --agent skein-sink`);
   }
 }

@@ -98,7 +98,7 @@ function createSender(
   erased: ErasedUsers,
 ): (record: TopicRecord, readAt: number) => Promise<Send | null> {
   const { contract } = source;
-  const field = source.idempotencyField ?? (contract.idempotency === 'id' ? null : contract.idempotency);
+  const field = source.idempotencyField ?? contract.idempotencyField;
   // An invalid record is sent as an `InvalidRecord`, which becomes a dead letter. Its content is left out if any contract of the
   // fleet has a user field or encrypted fields. Erasure and encryption could not find those fields in a record that does not
   // match its contract.
@@ -107,11 +107,13 @@ function createSender(
     const key = `${name}/${id}`;
     const workId = deriveWorkId('record', definition.name, name, identity);
     const options: SendOptions = { traceparent, workId, origin: positions.origin(raw.partition, raw.offset) };
-    const reject = (error: unknown): Promise<unknown> => {
-      const why = mayStore ? errorMessage(error).toWellFormed() : describeWithoutData(source, error);
+    const reject = (
+      error: unknown,
+      why = mayStore ? errorMessage(error).toWellFormed() : describeWithoutData(source, error),
+    ): Promise<unknown> => {
       const copy = mayStore && (raw.value?.length ?? 0) <= KEPT_BYTES_MAX ? copyForRetry(source, raw, error) : {};
       const invalid = { type: contract.type, problem: `${label}, ${position} is invalid: ${why}`, text: '', ...copy };
-      return fleet.methods.send(InvalidRecord, invalid, { ...options, key: `invalid/${key}` });
+      return fleet.methods.send(InvalidRecord, invalid, { ...options, key: `invalid/${key}`, onConflict: 'first' });
     };
     let data: unknown;
     let accepted: unknown;
@@ -133,7 +135,12 @@ function createSender(
       const sendOptions = { ...options, key: fieldValue === undefined ? key : `${contract.type}/${JSON.stringify(fieldValue)}` };
       // The work id then derives from the key, as it does if the same data is sent directly.
       if (fieldValue !== undefined && contract.stableKeys === true) sendOptions.workId = undefined;
-      return fleet.methods.send(contract, data, sendOptions).catch((error: unknown) => {
+      // Without a field, the key identifies the record itself, which `decode` may have read differently before.
+      const onConflict = fieldValue === undefined ? 'first' : 'throw';
+      return fleet.methods.send(contract, data, { ...sendOptions, onConflict }).catch((error: unknown) => {
+        if (getField(error, 'code') === 'idempotency-conflict') {
+          return reject(error, `an earlier message has the same ${field}, but different data`);
+        }
         if (error instanceof CancelledError) return null; // an erasure has withdrawn it
         return error instanceof InvalidDataError ? reject(error) : Promise.reject(error);
       });
@@ -163,7 +170,7 @@ function gapReporter({ contract }: Source, { name, label, fleet, waitWhileHalted
     await fleet.methods.send(
       InvalidRecord,
       { type: contract.type, problem, text: '' },
-      { key: `gap/${name}/${sha256Hex(what)}` },
+      { key: `gap/${name}/${sha256Hex(what)}`, onConflict: 'first' },
     );
     warn(problem);
   };

@@ -67,10 +67,7 @@ export interface SourceOptions {
    * decode: (record) => (record.value === null ? { deleted: new TextDecoder().decode(record.key!) } : record.json())
    */
   readonly decode?: (record: SourceRecord) => unknown;
-  /**
-   * The field of the data by which repeats are dropped for a day. Unlike the contract's `idempotency`, it can name a field `id`.
-   * Default: the contract's.
-   */
+  /** The field of the data by which repeats are dropped for a day. Default: the contract's `idempotency` field. */
   readonly idempotencyField?: string;
 }
 

@@ -310,6 +310,11 @@ export const FLEET: Commands = {
         help: 'Move the cursor to the earliest stored output, or past the latest',
       },
       'no-follow': { type: 'boolean', help: 'Exit when no output is left, instead of waiting for more' },
+      delete: {
+        type: 'boolean',
+        excludes: { flags: ['from', 'no-follow'] },
+        help: 'Delete the subscription, so that its unread outputs are no longer kept',
+      },
       ...RUNNING_FLEET,
     },
     commonFlags: ['from', 'no-follow', 'fleet'],

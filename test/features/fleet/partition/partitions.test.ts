@@ -80,7 +80,10 @@ describe('a fleet of several partitions', { timeout: 120_000 }, () => {
   it('recognises an idempotency key that comes with another ordering key, and refuses bad input', async () => {
     const running = await openPartitions(fleetWith(agent('echo', { offers: [Ask] }, ({ key }) => key)));
     const { id } = await running.send(Ask, { key: running.keyIn(1) }, 'once');
-    expect(await running.send(Ask, { key: running.keyIn(2) }, 'once')).toEqual({ id, conflict: true });
+    expect(await running.send(Ask, { key: running.keyIn(2) }, { key: 'once', onConflict: 'first' })).toEqual({
+      id,
+      conflict: true,
+    });
     expect(await running.call(Ask, { key: running.keyIn(1) }, 'once')).toBe(running.keyIn(1));
     await expect(running.send(Ask, { key: 1 })).rejects.toMatchObject({ code: 'invalid-data' });
     await expect(running.send(Job, { key: 'a' })).rejects.toThrow('not an input');

@@ -59,8 +59,7 @@ import {
   deriveMessageId,
   type OnBehalf,
   type SendOptions,
-  calledId,
-  warnOfConflict,
+  refuseConflict,
 } from './send-options.ts';
 import { StreamTails } from '../streams/stream-tails.ts';
 import { requireUser } from './user-addresses.ts';
@@ -106,7 +105,8 @@ export function acceptInput(
   if (isUserFixed === true) requireUser(contract, value, options?.user);
   // The idempotency key is the first that exists of: the `key` option, the contract's idempotency field, the chosen id, and the
   // message's own id.
-  const field = contract.idempotency === 'id' ? undefined : (value as Readonly<Record<string, Json>>)[contract.idempotency];
+  const field =
+    contract.idempotencyField === null ? undefined : (value as Readonly<Record<string, Json>>)[contract.idempotencyField];
   const name = options?.name;
   const idempotencyKey = boundedKey(
     key ?? (field === undefined ? (idempotencyKeyForName(name) ?? id) : `${type}/${JSON.stringify(field)}`),
@@ -221,8 +221,7 @@ export class FlowClient {
       const id = this.#port.newId();
       const { last, stop } = this.#results.watch(id);
       try {
-        const receipt = await this.#send(contract, data, keyOrOptions, id, null);
-        const firstId = calledId(contract.type, receipt, keyOrOptions);
+        const { id: firstId } = await this.#send(contract, data, keyOrOptions, id, null);
         const record = firstId === id ? await last : null;
         return await (record === null ? this.result(firstId) : this.#results.load(id, record));
       } finally {
@@ -491,8 +490,7 @@ export class FlowClient {
     this.#sender.throwIfStopping();
     const [contract, input] = acceptInput(this.#inputs, given, data, keyOrOptions, id, this.#port.traceSource !== undefined);
     const receipt = await this.#sender.submit(contract, input, causation);
-    if (receipt.conflict === true) warnOfConflict(contract.type, receipt.id);
-    return receipt;
+    return refuseConflict(contract.type, receipt, keyOrOptions);
   }
 
   #deliver(text: string): void {

@@ -32,7 +32,7 @@ const DELAY_MS_MAX = 1e13; // three centuries
 export interface EmitOptions {
   /**
    * A message that has not started this long after it was sent becomes a dead letter with the reason `expired`. It is in
-   * milliseconds or a duration such as `'5m'`, and includes any delay. Default: no limit.
+   * milliseconds or a duration such as `'5m'`, and includes any delay. Default: the `ttlMax` that the contract declares, or no limit.
    */
   readonly ttl?: number | Duration | undefined;
 }
@@ -66,8 +66,8 @@ export interface SendOptions extends DeliveryOptions {
   /** The idempotency key. Each end user has their own keys. */
   readonly key?: string | undefined;
   /**
-   * What `call` does if an earlier message has its id or key, but different data: `throw`, or return that message's result
-   * (`first`). Default: `throw`.
+   * What happens if an earlier message has this id or key, but different data: `throw`, or drop the new data and return the
+   * `first` message's receipt or result. Default: `throw`.
    */
   readonly onConflict?: 'throw' | 'first' | undefined;
   /** The W3C `traceparent` to continue. An invalid one starts a new trace. Default: the active OpenTelemetry span, if any. */
@@ -242,20 +242,15 @@ export function checkOptionsSize(owner: string, options: InputOptions): InputOpt
   );
 }
 
-/** Warns that a flow has ignored an input, because the message `first` has its idempotency key and different data. */
-export function warnOfConflict(type: string, first: string): void {
-  process.emitWarning(`a ${type} was ignored: message ${first} has its idempotency key, but different data`, 'SkeinWarning');
-}
-
-/** Returns the id of the message whose result a `call` waits for. Throws for a conflict, since that result answers another request. */
-export function calledId(
+/** Returns the receipt of a send. Throws if the data was not sent, unless the sender has chosen `onConflict: 'first'`. */
+export function refuseConflict<R extends { readonly id: string; readonly conflict?: boolean }>(
   type: string,
-  { id, conflict }: { readonly id: Id; readonly conflict?: boolean },
+  receipt: R,
   options: string | SendOptions | undefined,
-): Id {
-  if (conflict !== true || (typeof options === 'object' && options.onConflict === 'first')) return id;
+): R {
+  if (receipt.conflict !== true || (typeof options === 'object' && options.onConflict === 'first')) return receipt;
   throw new SkeinError(
     'idempotency-conflict',
-    `a ${type} was not sent: message ${id} has its id or idempotency key, but different data`,
+    `a ${type} was not sent: message ${receipt.id} has its id or idempotency key, but different data`,
   );
 }

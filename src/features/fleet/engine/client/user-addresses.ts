@@ -105,7 +105,7 @@ export class UserAddresses {
   async #receipt(contract: Contract, idempotencyKey: string): Promise<string | null> {
     const { type } = contract.durability === 'durable' ? contract : contracts.TakeAnyIntent;
     const envelope = { type, source: this.#hostAddress, audience: this.#hostAddress, idempotencyKey } as Envelope;
-    const key = messageIdentityKey({ idempotency: 'id' }, envelope);
+    const key = messageIdentityKey({ idempotencyField: null }, envelope);
     const [answer, open] = await Promise.all([
       askHostActor(this.#port, { kind: 'reply', key }),
       askFlow(this.#port, { ask: 'receipt', key }),

@@ -1,6 +1,7 @@
 /**
  * Drops an emitted message if its receiver has had a message of the same contract and user with the same idempotency field. The
  * host does that only for messages from outside. The keys are on disk, so an item waits in its queue until its key is looked up.
+ * An emitted message that ends before its handler has started frees its key, so that a repeat can do the work.
  *
  * In a cluster, one partition owns each key. An item whose ordering key has put it in another partition claims its key there.
  */
@@ -9,7 +10,7 @@ import { READ_RECORDS_MAX } from '../../../../core/ports/cold-records.ts';
 import type { Context, RecordsInput, TableOf } from '../../../../core/ports/index.ts';
 import type { Contract } from '../../../../core/protocol/index.ts';
 import type { FlowMessage } from './handlers/run-payload.ts';
-import type { Item } from './items.ts';
+import type { HeldKey, Item } from './items.ts';
 import type { Lifecycle } from './lifecycle.ts';
 import { owningPartition } from './partitions/layout.ts';
 import type { KeyTransfer } from './partitions/streams.ts';
@@ -39,6 +40,8 @@ export class EmittedKeys {
   /** The contracts with an idempotency field that agents emit, by type. Gated ones pass the host, which deduplicates them. */
   readonly #contracts: ReadonlyMap<string, Contract>;
   readonly #claims = new HighChurnMap<string, KeyClaim>();
+  /** The items with a `heldKey`, by its hash. */
+  readonly #holders = new HighChurnMap<string, Item>();
   /** The items whose keys have proved new during this input. The actor takes them out and starts them. */
   readonly cleared: Item[] = [];
   #isSweepPlanned = false;
@@ -46,7 +49,7 @@ export class EmittedKeys {
 
   constructor(work: Lifecycle, emitters: readonly FlowAgent[]) {
     const emitted = emitters.flatMap(({ name, outputs }) => (isSystemAgent(name) ? [] : outputs));
-    const keyed = emitted.filter(({ idempotency, risk }) => idempotency !== 'id' && risk !== 'gated');
+    const keyed = emitted.filter(({ idempotencyField, risk }) => idempotencyField !== null && risk !== 'gated');
     this.#work = work;
     this.#contracts = new Map(keyed.map((contract) => [contract.type, contract]));
   }
@@ -54,7 +57,7 @@ export class EmittedKeys {
   /** The idempotency key that `send` would give the message. Undefined if its contract is not deduplicated here. */
   keyFor({ type, data }: Pick<FlowMessage, 'type' | 'data'>): string | undefined {
     const contract = this.#contracts.get(type);
-    const field = contract && getField(data, contract.idempotency);
+    const field = contract && getField(data, contract.idempotencyField!);
     return field === undefined ? undefined : boundedKey(`${type}/${JSON.stringify(field)}`);
   }
 
@@ -69,15 +72,42 @@ export class EmittedKeys {
     const { agent, user, correlation } = item.record;
     const hash = sha256Hex(JSON.stringify([agent, key, user === anonymousUser(correlation) ? undefined : user])).slice(0, 32);
     if (mayBeDuplicate) item.record.uncheckedKey = hash;
+    else this.#takeFromHolder(hash);
 
     const owner = this.#findRemoteOwner(item, key);
-    if (owner === undefined) return mayBeDuplicate ? this.lookUp(item, out) : this.#store(hash, now, out);
+    if (owner === undefined) return mayBeDuplicate ? readKey(item.key, hash, out) : this.#store(hash, now, out);
     if (mayBeDuplicate) item.record.hasClaimedKey = true;
     this.#work.partition!.streams.send(owner, { is: 'key', key: item.key, do: mayBeDuplicate ? 'claim' : 'store', hash }, out);
   }
 
-  lookUp({ key, record: { uncheckedKey, hasClaimedKey } }: Item, out: ColdEffects): void {
-    if (uncheckedKey !== undefined && hasClaimedKey !== true) readKey(key, uncheckedKey, out);
+  /** Call for each item after loading. */
+  restore(item: Item, out: ColdEffects): void {
+    const { uncheckedKey, hasClaimedKey, heldKey } = item.record;
+    if (uncheckedKey !== undefined && hasClaimedKey !== true) readKey(item.key, uncheckedKey, out);
+    if (heldKey !== undefined) this.#holders.set(heldKey.hash, item);
+  }
+
+  /** Call when the item's key must stay taken however it ends, as when its handler has run. */
+  keep(item: Item): void {
+    const { heldKey } = item.record;
+    if (heldKey === undefined) return;
+    item.record.heldKey = undefined;
+    this.#holders.delete(heldKey.hash);
+    this.#work.items.save(item);
+  }
+
+  /** Call when an item ends. */
+  free(item: Item, out: ColdEffects): void {
+    const { heldKey, log } = item.record;
+    this.keep(item);
+    if (heldKey !== undefined && log === undefined) this.#free(heldKey, out);
+  }
+
+  /** Call for a retried dead letter. If it has freed its key, a repeat may have done its work since. */
+  reclaim(item: Item, now: Millis, out: ColdEffects): void {
+    if (item.record.heldKey === undefined) return;
+    item.record.heldKey = undefined;
+    if (item.record.log === undefined) this.note(item, item.message!, true, now, out);
   }
 
   lookUpClaim(itemKey: string, claim: KeyClaim, out: ColdEffects): void {
@@ -86,7 +116,13 @@ export class EmittedKeys {
   }
 
   receive(transfer: KeyTransfer, from: number, context: Context, out: ColdEffects): void {
-    if (transfer.do === 'answer') return this.#decide(transfer.key, transfer.isDuplicate, context, out);
+    if (transfer.do === 'answer') {
+      const { key, hash, isDuplicate } = transfer;
+      const hasEnded = this.#work.items.get(key) === undefined;
+      if (hasEnded && !isDuplicate && hash !== undefined) return this.#free({ hash, owner: from }, out);
+      return this.#decide(key, isDuplicate, from, context, out);
+    }
+    if (transfer.isFreed === true) return this.#free({ hash: transfer.hash }, out);
     if (transfer.do === 'store') return this.#store(transfer.hash, context.now, out);
     const claim = { hash: transfer.hash, from };
     out.put(KEY_CLAIM_TABLE, transfer.key, claim);
@@ -101,11 +137,11 @@ export class EmittedKeys {
     if (hash === undefined) return;
     const isDuplicate = records.some(({ value }) => Number(value) > context.now);
     if (!isDuplicate) this.#store(hash, context.now, out);
-    if (claim === undefined) return this.#decide(itemKey, isDuplicate, context, out);
+    if (claim === undefined) return this.#decide(itemKey, isDuplicate, undefined, context, out);
 
     this.#claims.delete(itemKey);
     out.put(KEY_CLAIM_TABLE, itemKey, null);
-    this.#work.partition!.streams.send(claim.from, { is: 'key', key: itemKey, do: 'answer', isDuplicate }, out);
+    this.#work.partition!.streams.send(claim.from, { is: 'key', key: itemKey, do: 'answer', isDuplicate, hash }, out);
   }
 
   startSweep(out: ColdEffects): void {
@@ -132,23 +168,42 @@ export class EmittedKeys {
     return owner === partition.number ? undefined : owner;
   }
 
-  #decide(itemKey: string, isDuplicate: boolean, context: Context, out: ColdEffects): void {
+  /** `owner` is the partition that has stored the key, if that is another one. */
+  #decide(itemKey: string, isDuplicate: boolean, owner: number | undefined, context: Context, out: ColdEffects): void {
     const work = this.#work;
     const item = work.items.get(itemKey);
     if (item?.record.uncheckedKey === undefined) return;
+    const hash = item.record.uncheckedKey;
     item.record.uncheckedKey = undefined;
     item.record.hasClaimedKey = undefined;
     work.items.save(item);
-    if (!isDuplicate) return void this.cleared.push(item);
+    if (!isDuplicate) {
+      this.#takeFromHolder(hash);
+      item.record.heldKey = owner === undefined ? { hash } : { hash, owner };
+      this.#holders.set(hash, item);
+      return void this.cleared.push(item);
+    }
 
     const { agent, type, correlation } = item.record;
-    const detail = `an earlier ${type} had the same ${work.contracts.get(type)!.idempotency}, so this one was dropped`;
+    const detail = `an earlier ${type} had the same ${work.contracts.get(type)!.idempotencyField}, so this one was dropped`;
     out.audit({ kind: 'decision', body: { message: item.id, cancelled: 1, by: `deduplication at ${agent}: ${detail}` } });
     work.publishEvent({ kind: 'duplicate', agent, type, id: item.id, correlation, attempt: 1, detail }, out);
     work.cancellation.cancel([item], context, out);
   }
 
+  /** Another message has this key now, so the item that had it must not free it. */
+  #takeFromHolder(hash: string): void {
+    const holder = this.#holders.get(hash);
+    if (holder !== undefined) this.keep(holder);
+  }
+
+  #free({ hash, owner }: HeldKey, out: ColdEffects): void {
+    if (owner === undefined) out.put(EMITTED_KEY_TABLE, hash, null);
+    else this.#work.partition!.streams.send(owner, { is: 'key', key: '', do: 'store', hash, isFreed: true }, out);
+  }
+
   #store(hash: string, now: Millis, out: ColdEffects): void {
+    this.#takeFromHolder(hash);
     out.put(EMITTED_KEY_TABLE, hash, now + KEEP_MS);
     this.#mayHaveKeys = true;
     this.#planSweep(now + KEEP_MS, out);

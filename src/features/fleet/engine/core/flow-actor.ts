@@ -111,6 +111,8 @@ export interface FlowQueries {
   running(): number;
   /** Whether the result of this input is still to come. */
   pending(question: { id: string }): boolean;
+  /** Whether this input, or a message that it has caused, is unfinished. In a cluster, ask a partition that has handled it. */
+  'has-open-work'(question: { id: string }): boolean;
   /** The receipt of the open input with this `messageIdentityKey`, or null. */
   receipt(question: { key: string }): string | null;
   reservation(question: { key: string }): Reservation | null;
@@ -284,6 +286,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
       'call-reservation': ({ key, id }) => this.#runs.accounting.describeReservation(key, id),
       receipt: ({ key }) => openReceipt(items.withInputKey(keyDigest(key))),
       pending: ({ id }) => [...items.causedBy(id)].some(({ record }) => record.resultId === id),
+      'has-open-work': ({ id }) => this.#work.waits.isOpen(id),
       signals: ({ id }) => this.#work.waits.describe(id),
       parts: ({ id }) => openParts(this.#work, this.#runs.accounting, id),
       'takes-signal': ({ id }) =>

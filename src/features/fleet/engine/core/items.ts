@@ -46,6 +46,12 @@ export interface Crashes {
   readonly log: number;
 }
 
+/** The idempotency key that an emitted message has taken. `owner` is the partition that stores it, if that is another one. */
+export interface HeldKey {
+  readonly hash: string;
+  readonly owner?: number;
+}
+
 /** What callers can see of a message while it runs. See `views.ts`. */
 export interface View extends MessageMetadata {
   /** When the message was sent. */
@@ -184,6 +190,8 @@ export class ItemRecord {
   declare uncheckedKey?: string | undefined;
   /** Set if another partition looks that hash up. */
   declare hasClaimedKey?: true | undefined;
+  /** Set from that lookup until its handler has run. */
+  declare heldKey?: HeldKey | undefined;
   /** Set when a step's next attempt is due, so that the next run counts against the rate limits. */
   declare isRetryDue?: true | undefined;
   /** Its attempts since the last successful operation that failed because a service was down, and the time of the first. */

@@ -65,6 +65,11 @@ export interface Lifecycle {
     retain(item: Item, kept: Omit<Retained, 'correlation' | 'owner'>, out: ColdEffects): void;
     restart(item: Item, salt: Id, out: ColdEffects): void;
   };
+  /** Deduplicates emitted messages. See `emitted-keys.ts`. */
+  readonly emittedKeys: {
+    keep(item: Item): void;
+    reclaim(item: Item, now: Millis, out: ColdEffects): void;
+  };
   readonly onWithdrawn: (item: Item, out: Effects) => void;
   route(message: FlowMessage, route: Route, context: Context, out: ColdEffects): void;
   enqueueNew(agent: string, message: FlowMessage, now: Millis, out: Effects, priority?: number): Item;

@@ -195,6 +195,7 @@ export class Recovery {
     );
     item.record.resultId = resultId;
     this.#restoreProgress(item, from, message.id, out);
+    work.emittedKeys.reclaim(item, context.now, out);
     if (isMismatch === true && from === undefined && item.record.compensating === undefined) {
       item.record.restartsOnMismatch = true;
     }

@@ -97,7 +97,7 @@ export class Workload implements Lifecycle {
   readonly calls: Calls;
   readonly archive: Archive;
   readonly approvals: Approvals;
-  readonly suspects: Suspects = new Suspects();
+  readonly suspects: Suspects;
   readonly recovery: Recovery = new Recovery(this);
   readonly cancellation: Cancellation = new Cancellation(this);
   readonly requests: MessageRequests = new MessageRequests(this);
@@ -135,6 +135,7 @@ export class Workload implements Lifecycle {
     this.partition = options.partition === undefined ? undefined : new Partition(options.partition, options.address);
     this.consumers = consumersByAgent(agents);
     this.items = new Items(agents.map(({ name }) => name));
+    this.suspects = new Suspects(this.items);
     this.waits = new Waits({
       items: this.items,
       append: (item, entry, out) => this.#append(item, entry, out),
@@ -227,12 +228,13 @@ export class Workload implements Lifecycle {
       if (record.unsent === true) this.readMessage(item, out);
       if (record.delayed !== undefined) this.delays.restore(item, out);
       this.deadlines.arm(item, out);
-      this.emittedKeys.lookUp(item, out);
+      this.emittedKeys.restore(item, out);
       if (!isQueued(item)) continue;
       const queue = this.queueFor(item);
       const lane = this.laneFor(item);
       const isFirst = queue.first(lane) === undefined;
       queue.add(key, lane, record.running ? 'running' : 'resting', now, record.priority);
+      if (record.running && this.options.isReloading?.() !== true) this.suspects.expect(item);
       if (record.running) continue;
       if (record.permit === 'asked') {
         queue.suspended += 1;
@@ -277,7 +279,7 @@ export class Workload implements Lifecycle {
     // An id that the sender chose (`name`) can be reused once its message has expired. Give the item a new salt for its
     // idempotency keys (`restart`), so that its steps do not share keys with the old message's.
     if (name !== undefined && message.workId === undefined) item.record.restart = sha256Hex(context.nextId()).slice(0, 12);
-    if (options !== undefined) this.deadlines.set(item, message.time, options, out);
+    this.deadlines.set(item, message.time, options, out);
     if (mayWait) this.emittedKeys.note(item, message, options?.mayBeDuplicate === true, context.now, out);
     if (mayWait) this.delays.admit(item, options ?? NO_OPTIONS, context, out);
     else this.enqueue(item, context.now);
@@ -324,7 +326,7 @@ export class Workload implements Lifecycle {
     if (record.wait === 'approval' || (record.wait === 'resumed' && record.isRetryDue === true)) record.wait = undefined;
     // Another item can be ahead of it if the agent's `order` option has changed.
     if (this.queueFor(item).first(this.laneFor(item)) !== item.key) return;
-    // An item that was running during a crash is a suspect, and is started outside its queue.
+    // An item that a crash has interrupted goes ahead of its queue, unless it has to wait as a suspect.
     if (record.crashes !== undefined) this.suspects.add(item);
     else if (record.compensating === true) this.queueFor(item).queueCompensation(item.key);
     else if (record.wait === 'resumed') this.queueFor(item).resume(item.key);
@@ -381,6 +383,7 @@ export class Workload implements Lifecycle {
     const queue = this.queueFor(item);
     item.record.wait = wait;
     item.message = null;
+    this.suspects.remove(item);
     queue.suspended += 1;
     if (this.waits.isOverBudget(item)) {
       item.record.overBudget = true;
@@ -425,6 +428,7 @@ export class Workload implements Lifecycle {
   #append(item: Item, entry: StepEntry, out: Effects): void {
     this.items.append(item, entry, out);
     if (entry.is === 'ended' && entry.error === undefined && item.recentFailures > 0) item.discountFailures();
+    if (entry.is === 'ended' && item.record.running && item.record.crashes !== undefined) this.suspects.clear(item);
     if (entry.is === 'ended' || entry.is === 'due') this.wake(item);
   }
 
@@ -450,6 +454,7 @@ export class Workload implements Lifecycle {
     if (isQueued(item)) this.queueFor(item).remove(this.laneFor(item), item.key);
     if (item.record.delayed !== undefined) this.delays.release(item);
     this.deadlines.clear(item, out);
+    this.emittedKeys.free(item, out);
     // A call or a retry joins its thread when it starts, and may be stopped before that.
     const isChat = hasThreads(this.queueFor(item).agent);
     if (isChat && isQueued(item)) addToThread(item, this.items, out);

@@ -74,7 +74,7 @@ async function isOwn(host: MemoryHost, id: string, request: unknown, sender: Sen
 /** The id of the memory that this host stored under the key, or null. */
 async function findHandled(host: MemoryHost, agent: string, idempotencyKey: string): Promise<string | null> {
   const envelope = { type: memory.LearnIntent.type, source: agent, audience: host.address, idempotencyKey } as Envelope;
-  const key = messageIdentityKey({ idempotency: 'id' }, envelope);
+  const key = messageIdentityKey({ idempotencyField: null }, envelope);
   const { reply } = await askHostActor(host, { kind: 'reply', key });
   const answer = JSON.parse(reply ?? 'null') as memory.MemoryAnswer | null;
   return answer?.ok === true ? (answer.id ?? null) : null;

@@ -2,10 +2,10 @@
  * `skein subscribe`: prints a fleet's outputs as JSON lines. The stored cursor advances past an output only after its line is
  * written.
  */
-import { consume } from '../../../../features/fleet/subscriptions.ts';
+import { consume, unsubscribe } from '../../../../features/fleet/subscriptions.ts';
 import { ProblemError } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
-import type { ExitCode, Surface } from '../../../shared/surface.ts';
+import { emit, type ExitCode, type Surface } from '../../../shared/surface.ts';
 import { typeNamed, withFleet } from '../running-fleet.ts';
 
 export async function subscribeCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
@@ -18,7 +18,21 @@ export async function subscribeCommand(flags: Parsed, surface: Surface): Promise
       next: 'skein help subscribe',
     });
   }
-  return withFleet('subscribe', flags, surface, async (connection) => {
+  return withFleet('subscribe', flags, surface, async (connection, json) => {
+    if (flags.on('delete')) {
+      const fleet = connection.fleet.name;
+      if (!(await unsubscribe(connection.outputLog(), name))) {
+        return {
+          kind: 'refused',
+          what: `the fleet ${fleet} has no subscription ${name}`,
+          details: [],
+          next: 'skein help subscribe',
+        };
+      }
+      emit(surface, json, { schema: 'skein.unsubscribed.v1', fleet, name }, () => [`deleted the subscription ${name}`]);
+      return 0;
+    }
+
     const role = `an output of the fleet ${connection.fleet.name}`;
     const { outputs } = await connection.summary((summary) => words.every((word) => typeNamed(word, summary.outputs, role).ok));
     const types: string[] = [];

@@ -126,6 +126,7 @@ export const FleetDetail = Type.Object(
                 cron: Text,
                 timeZone: Text,
                 catchUp: Type.Enum(['latest', 'all', 'none']),
+                overlap: Type.Optional(Type.Literal('skip')),
                 type: Text,
                 paused: Type.Boolean(),
                 nextAt: MaybeCount,

@@ -9,6 +9,7 @@
 import type { Context } from '../../../../../core/ports/index.ts';
 import { laneName } from './calls.ts';
 import type { Item } from '../items.ts';
+import type { Deadlines } from '../limits/deadlines.ts';
 import { placementAgent } from '../partitions/layout.ts';
 import type { MessageRequests } from './message-requests.ts';
 import type { offerersByType } from '../plan.ts';
@@ -30,6 +31,7 @@ import type { ColdEffects, Effects } from '../tables.ts';
 export interface CallHost extends RoutingHost {
   readonly offerers: ReturnType<typeof offerersByType>;
   readonly requests: MessageRequests;
+  readonly deadlines: Deadlines;
   readonly onReservedCallEnded: (caller: Item, at: number, out: Effects) => void;
 }
 
@@ -180,6 +182,7 @@ export class CallDispatcher {
       record.deferred = true; // so that `finish` does not look for it in a queue
       this.#work.finish(callee, ending, context, out);
     } else if (record.remote === undefined) {
+      this.#work.deadlines.set(callee, record.at, undefined, out);
       this.#work.items.save(this.#work.enqueue(callee, context.now));
     } else {
       this.#router.delegate(callee, out);

@@ -16,7 +16,9 @@ export class Deadlines {
     this.#work = work;
   }
 
-  set(item: Item, sentAt: Millis, { ttl, expiresAt }: InputOptions, out: Effects): void {
+  set(item: Item, sentAt: Millis, options: InputOptions | undefined, out: Effects): void {
+    const expiresAt = options?.expiresAt;
+    const ttl = options?.ttl ?? this.#work.contracts.get(item.record.type)!.defaultTtl;
     if (expiresAt !== undefined) item.record.expiresAt = expiresAt + this.#work.waits.clockOffset;
     else if (ttl !== undefined) item.record.expiresAt = sentAt + ttl;
     this.arm(item, out);

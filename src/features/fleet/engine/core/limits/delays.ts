@@ -71,6 +71,7 @@ export class Delays {
     const since = earlier?.record.delayed!.since ?? now;
     if (earlier !== undefined) {
       out.audit({ kind: 'decision', body: { message: earlier.id, cancelled: 1, by: `debounce, for message ${item.id}` } });
+      work.emittedKeys.keep(earlier); // a late repeat of it must not replace the newer message
       work.cancellation.cancel([earlier], context, out);
     }
     item.record.delayed = { since };

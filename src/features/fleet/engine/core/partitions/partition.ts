@@ -23,8 +23,8 @@ export interface PartitionOptions {
   /**
    * How the process that last held this partition ended:
    * - `survived`: it did not die, and only lost or released the partition.
-   * - `isolating`: it died while it ran only one message of this partition, which was already suspected of crashing it. That
-   * message is to blame.
+   * - `isolating`: it died while it ran messages of this partition that were already suspected of crashing it. If there was only
+   * one, that message is to blame.
    * - `died`: it died at any other time.
    */
   readonly previousHolder: 'survived' | 'died' | 'isolating';

@@ -77,10 +77,12 @@ export type RequestTransfer =
   | { readonly is: 'result'; readonly id: Id; readonly agent: string; readonly parent: string; readonly ending: Ending };
 
 /** Between the item `key` and the partition that owns its idempotency key. See `emitted-keys.ts`. */
-export type KeyTransfer = { readonly is: 'key'; readonly key: string } & (
-  | { readonly do: 'claim' | 'store'; readonly hash: string }
-  | { readonly do: 'answer'; readonly isDuplicate: boolean }
-);
+export type KeyTransfer = { readonly is: 'key'; readonly key: string } &
+  /** A `store` with `isFreed` deletes the key. A node that does not know the field keeps it. */
+  (
+    | { readonly do: 'claim' | 'store'; readonly hash: string; readonly isFreed?: true }
+    | { readonly do: 'answer'; readonly isDuplicate: boolean; readonly hash?: string }
+  );
 
 export type Transfer =
   | KeyTransfer

@@ -84,7 +84,7 @@ export class Archive {
   #range = NO_OUTPUTS;
   /** Later outputs are not deleted. It is not stored, because the fleet may have other sinks after a restart. */
   #released: number;
-  /** The last output that is older than the retention period. */
+  /** The last output that the fleet has expired, for its age or its number. */
   #aged = 0;
   /** Whether the expiry timer or its read is pending. It starts as true, because the actor sets the timer when it loads. */
   #isSweeping = true;
@@ -115,7 +115,7 @@ export class Archive {
   }
 
   expireOutputs(through: number, now: Millis, out: ColdEffects): void {
-    this.#aged = Math.min(through, this.#range.last);
+    this.#aged = Math.max(this.#aged, Math.min(through, this.#range.last));
     this.trimReleased(now, out);
   }
 

@@ -13,7 +13,7 @@ export interface ExpiryRequest {
    */
   readonly index?: { readonly keys: readonly string[]; readonly become: 'unused' | 'used' | 'deleted' };
   /** The outputs up to the number `through` have expired. `marks` is stored for the next request. */
-  readonly outputs?: { readonly through: number; readonly marks: readonly (readonly [at: number, last: number])[] };
+  readonly outputs?: { readonly through: number; readonly marks?: readonly (readonly [at: number, last: number])[] };
   /** Records of daily spending that have expired. */
   readonly spending?: { readonly table: string; readonly keys: readonly string[] };
   /** Records that a search of the user index has ended. */

@@ -74,7 +74,7 @@ export class Expiry {
     const { idleStates = [], uses = [], index, isSwept, outputs, spending } = request;
     for (const old of spending?.keys ?? []) this.#work.spending.remove(spending!.table, old, out);
     if (outputs !== undefined) {
-      out.put(USER_TABLE, OUTPUT_MARKS_KEY, outputs.marks);
+      if (outputs.marks !== undefined) out.put(USER_TABLE, OUTPUT_MARKS_KEY, outputs.marks);
       this.#work.archive.expireOutputs(outputs.through, now, out);
     }
     if (isSwept) out.put(USER_TABLE, SWEPT_KEY, now);

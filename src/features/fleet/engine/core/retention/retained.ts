@@ -34,6 +34,7 @@ const PROGRESS = [
   'priority',
   'spentUsd',
   'parent',
+  'heldKey',
 ] as const;
 
 export interface Retained {
