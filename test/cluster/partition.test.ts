@@ -32,7 +32,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the partitions of a flee
     const sent = range(160).map((i) => shop.send(Job, { key: `k${i % 8}`, n: Math.floor(i / 8) }, `job-${i}`));
     await shop.result((await sent[8]).id);
     await other.kill('SIGKILL');
-    const receipts = await Promise.all(sent);
+    await Promise.all(sent);
     await expect(shop.send(Job, { key: 'elsewhere' }, 'job-0')).rejects.toMatchObject({ code: 'idempotency-conflict' });
     await shop.settled();
     const done = (await shop.outputs(0, 1000)).map(({ message }) => message.data);

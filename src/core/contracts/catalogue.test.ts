@@ -22,12 +22,13 @@ it('every built-in contract passes the checks of defineContract', () => {
     signing,
     risk,
     orderingKey,
-    idempotency,
+    idempotencyField,
     ttlMin,
     ttlMax,
     p50,
     p95,
   } of builtIn) {
+    const idempotency = idempotencyField ?? undefined;
     const terms = { minor, durability, journal, signing, risk, orderingKey, idempotency, ttlMin, ttlMax, p50, p95 };
     expect(defineContract(type, schema, terms).hash).toBe(hash);
   }

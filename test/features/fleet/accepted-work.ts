@@ -8,6 +8,7 @@ import { runCli } from './places.ts';
 
 const EVERY_SECOND = '* * * * * *';
 const CONFLICT = { code: 'idempotency-conflict' };
+const byText = (a, b) => a.localeCompare(b);
 
 export function acceptedWorkTests(newPlace) {
   it('rejects a send whose id, key or idempotency field was used with other data', async () => {
@@ -55,7 +56,7 @@ export function acceptedWorkTests(newPlace) {
     }
     await app.send(Webhook, 'large');
     await app.settled();
-    expect(credited.toSorted()).toEqual(['emitted', 'large', 'sent']);
+    expect(credited.toSorted(byText)).toEqual(['emitted', 'large', 'sent']);
   });
 
   it('expires a sent, emitted, started or called message after the ttlMax of its contract, unless it has a ttl', async () => {
@@ -162,7 +163,7 @@ export function acceptedWorkTests(newPlace) {
 
     for (const order of [...ORDERS, ...ORDERS]) await emitted(app, Order, { order });
     await app.settled();
-    expect(paid.toSorted()).toEqual([...ORDERS, 'wait']);
+    expect(paid.toSorted(byText)).toEqual([...ORDERS, 'wait']);
   });
 
   it('does the work of an expired emitted message once, by its repeat or by its retry', async () => {
@@ -174,24 +175,27 @@ export function acceptedWorkTests(newPlace) {
 
     for (const order of ORDERS.slice(0, 3)) await emitted(app, Order, { order });
     await app.settled();
-    expect(paid.toSorted()).toEqual(['1', '2', '3', 'wait']);
+    expect(paid.toSorted(byText)).toEqual(['1', '2', '3', 'wait']);
     for (const { key } of await app.deadLetters()) await app.retry(key);
     await app.settled();
     for (const order of ORDERS) await emitted(app, Order, { order });
     await app.settled();
-    expect(paid.toSorted()).toEqual([...ORDERS, 'wait']);
+    expect(paid.toSorted(byText)).toEqual([...ORDERS, 'wait']);
   });
 
   it('keeps the key of a cancelled emitted message that had started, or that a sent message shares', async () => {
     const { Order, Pay, app, blocker, paid } = await blockedPayments(await newPlace());
     const shared = await emitted(app, Order, { order: 'shared' });
-    await until(async () => (await app.status()).agents.find(({ name }) => name === 'bank').waiting > 0);
+    const bank = async () => (await app.status()).agents.find(({ name }) => name === 'bank');
+    await until(async () => (await bank()).waiting === 1);
     await app.send(Pay, { order: 'shared', account: 'a' });
+    await until(async () => (await bank()).waiting === 2);
     await app.cancel(shared);
+    await until(async () => (await bank()).waiting === 1);
     await app.signal(blocker, 'go');
     await app.settled();
     const started = await emitted(app, Order, { order: 'wait again' });
-    await until(async () => (await app.status()).agents.find(({ name }) => name === 'bank').suspended === 1);
+    await until(async () => (await bank()).suspended === 1);
     await app.cancel(started);
     await app.settled();
 

@@ -1,5 +1,5 @@
 /** What the commands for a running fleet report when things do not go as their caller meant. */
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/index.ts';
 import { suspended } from './engine/fixture.ts';
 import { runCli } from './places.ts';
@@ -28,19 +28,15 @@ test.each([
   ['small', ''],
   ['large', 'x'.repeat(100_000)],
 ])('an idempotency key that is reused with different %s data is reported, also after a restart', async (_, text) => {
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  onTestFinished(() => warn.mockRestore());
   const definition = desk(({ n }) => n);
   const first = await opened(definition);
   const { id } = await first.send(Ask, { n: 1, text }, 'key');
   await first.close();
   const app = await opened(definition, { home: first.home });
   expect(await app.send(Ask, { text, n: 1 }, 'key')).toEqual({ id });
-  expect(warn).not.toHaveBeenCalled();
 
   expect(await app.send(Ask, { n: 1, text: `${text}y` }, { key: 'key', onConflict: 'first' })).toEqual({ id, conflict: true });
   await expect(app.call(Ask, { n: 2, text }, 'key')).rejects.toMatchObject({ code: 'idempotency-conflict' });
-  expect(warn.mock.calls.filter(([message]) => message.includes(id))).toHaveLength(2);
   const { code, document } = await skein(app, ['send', 'ask', '{"n":3}', '--key', 'key']);
   expect(code).toBe(1);
   expect(document.what).toEqual(expect.stringContaining('different data'));

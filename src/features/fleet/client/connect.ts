@@ -33,8 +33,9 @@ export interface FleetClient extends FlagControl, MessageMethods, ScheduleContro
   /** Runs coordinated actions and scatter-gather on the fleet's members. */
   readonly mesh: FleetMesh;
   /**
-   * Sends a message and resolves once it is durable. Repeating an idempotency `key` returns the id of the first message, and sets
-   * `conflict` if the first message had different data.
+   * Sends a message and resolves once it is durable. Repeating an idempotency `key` returns the id of the first message.
+   *
+   * @throws SkeinError with the code `idempotency-conflict` if an earlier message has its id or key, but different data.
    */
   send<T, R, I = never>(contract: Contract<T, R, I>, data: NoInfer<T | I>, key?: string | SendOptions): Promise<Receipt<R>>;
   /**

@@ -42,6 +42,8 @@ export class EmittedKeys {
   readonly #claims = new HighChurnMap<string, KeyClaim>();
   /** The items with a `heldKey`, by its hash. */
   readonly #holders = new HighChurnMap<string, Item>();
+  /** By hash: the key of the item that awaits another partition's answer, and will hold the key unless a sent message takes it. */
+  readonly #claimants = new HighChurnMap<string, string>();
   /** The items whose keys have proved new during this input. The actor takes them out and starts them. */
   readonly cleared: Item[] = [];
   #isSweepPlanned = false;
@@ -77,6 +79,8 @@ export class EmittedKeys {
     const owner = this.#findRemoteOwner(item, key);
     if (owner === undefined) return mayBeDuplicate ? readKey(item.key, hash, out) : this.#store(hash, now, out);
     if (mayBeDuplicate) item.record.hasClaimedKey = true;
+    if (!mayBeDuplicate) this.#claimants.delete(hash);
+    else if (this.#claimants.get(hash) === undefined) this.#claimants.set(hash, item.key);
     this.#work.partition!.streams.send(owner, { is: 'key', key: item.key, do: mayBeDuplicate ? 'claim' : 'store', hash }, out);
   }
 
@@ -84,6 +88,7 @@ export class EmittedKeys {
   restore(item: Item, out: ColdEffects): void {
     const { uncheckedKey, hasClaimedKey, heldKey } = item.record;
     if (uncheckedKey !== undefined && hasClaimedKey !== true) readKey(item.key, uncheckedKey, out);
+    if (uncheckedKey !== undefined && hasClaimedKey === true) this.#claimants.set(uncheckedKey, item.key);
     if (heldKey !== undefined) this.#holders.set(heldKey.hash, item);
   }
 
@@ -117,10 +122,13 @@ export class EmittedKeys {
 
   receive(transfer: KeyTransfer, from: number, context: Context, out: ColdEffects): void {
     if (transfer.do === 'answer') {
-      const { key, hash, isDuplicate } = transfer;
-      const hasEnded = this.#work.items.get(key) === undefined;
-      if (hasEnded && !isDuplicate && hash !== undefined) return this.#free({ hash, owner: from }, out);
-      return this.#decide(key, isDuplicate, from, context, out);
+      const { key, isDuplicate } = transfer;
+      const item = this.#work.items.get(key);
+      const hash = transfer.hash ?? item?.record.uncheckedKey;
+      const isClaimant = hash !== undefined && this.#claimants.get(hash) === key && this.#claimants.delete(hash);
+      const heldKey = isClaimant && !isDuplicate ? { hash, owner: from } : undefined;
+      if (item === undefined && heldKey !== undefined) return this.#free(heldKey, out);
+      return this.#decide(key, isDuplicate, heldKey, context, out);
     }
     if (transfer.isFreed === true) return this.#free({ hash: transfer.hash }, out);
     if (transfer.do === 'store') return this.#store(transfer.hash, context.now, out);
@@ -137,7 +145,7 @@ export class EmittedKeys {
     if (hash === undefined) return;
     const isDuplicate = records.some(({ value }) => Number(value) > context.now);
     if (!isDuplicate) this.#store(hash, context.now, out);
-    if (claim === undefined) return this.#decide(itemKey, isDuplicate, undefined, context, out);
+    if (claim === undefined) return this.#decide(itemKey, isDuplicate, { hash }, context, out);
 
     this.#claims.delete(itemKey);
     out.put(KEY_CLAIM_TABLE, itemKey, null);
@@ -168,21 +176,20 @@ export class EmittedKeys {
     return owner === partition.number ? undefined : owner;
   }
 
-  /** `owner` is the partition that has stored the key, if that is another one. */
-  #decide(itemKey: string, isDuplicate: boolean, owner: number | undefined, context: Context, out: ColdEffects): void {
+  /** `heldKey` is the key that the item may free again, unless it is a duplicate. */
+  #decide(itemKey: string, isDuplicate: boolean, heldKey: HeldKey | undefined, context: Context, out: ColdEffects): void {
     const work = this.#work;
     const item = work.items.get(itemKey);
     if (item?.record.uncheckedKey === undefined) return;
-    const hash = item.record.uncheckedKey;
     item.record.uncheckedKey = undefined;
     item.record.hasClaimedKey = undefined;
     work.items.save(item);
-    if (!isDuplicate) {
-      this.#takeFromHolder(hash);
-      item.record.heldKey = owner === undefined ? { hash } : { hash, owner };
-      this.#holders.set(hash, item);
-      return void this.cleared.push(item);
+    if (!isDuplicate && heldKey !== undefined) {
+      this.#takeFromHolder(heldKey.hash);
+      item.record.heldKey = heldKey;
+      this.#holders.set(heldKey.hash, item);
     }
+    if (!isDuplicate) return void this.cleared.push(item);
 
     const { agent, type, correlation } = item.record;
     const detail = `an earlier ${type} had the same ${work.contracts.get(type)!.idempotencyField}, so this one was dropped`;
