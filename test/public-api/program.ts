@@ -101,6 +101,22 @@ async function reopens(args: unknown[], home: string): Promise<void> {
   });
 }
 
+/** Opens a fleet on the full disk, and frees the disk when the fleet reports that it waits. */
+async function startsOnceThereIsSpace(args: unknown[]): Promise<void> {
+  let hasWaited = false;
+  const onEvent = ({ kind }) => {
+    if (kind !== 'disk-full') return;
+    hasWaited = true;
+    rmSync('disk/ballast');
+  };
+  await mustSucceed(subject, 'while the disk is freed', async () => {
+    const target = await api.fleet!(...args).open({ home: 'disk/home', onEvent });
+    await firstCall(target);
+    await target.close();
+    if (!hasWaited) throw new Error('it reported no wait');
+  });
+}
+
 const SCENARIOS: Record<string, () => Promise<void>> = {
   async functions() {
     for (const [name, example] of Object.entries(FUNCTIONS)) await storm(name, api[name]!, example(), 4 * Number(count));
@@ -209,7 +225,8 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
       note(opened);
       if (opened !== null && 'value' in opened) await close(opened.value as Methods);
     }
-    rmSync('disk/ballast');
+    if (subject === 'fleet') await startsOnceThereIsSpace(args);
+    rmSync('disk/ballast', { force: true });
     await reopens(args, 'disk/home');
     await reopens(fresh, 'disk/fresh');
   },

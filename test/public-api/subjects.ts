@@ -77,7 +77,12 @@ export const OPENERS: Readonly<Record<string, Opener>> = {
         schedules: [{ cron: '0 0 1 1 *', timeZone: 'UTC', contract: Note, data: note }],
       },
     ],
-    unwrap: (definition: skein.FleetDefinition, home) => definition.open({ home }),
+    // A fleet that starts on a full disk waits for space, until its signal ends the wait.
+    unwrap(definition: skein.FleetDefinition, home) {
+      const waiting = new AbortController();
+      const onEvent = ({ kind }) => void (kind === 'disk-full' && waiting.abort());
+      return definition.open({ home, signal: waiting.signal, onEvent });
+    },
     methods: { ...FLOW_METHODS, ...FLAG_METHODS, subscribe: [{ name: 'reader', contracts: [Anything] }, noop] },
   },
   connectFleet: {
