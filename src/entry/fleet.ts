@@ -56,17 +56,18 @@ export type { ProgramOptions } from '../features/fleet/external/programs.ts';
 export type { EndpointOptions } from '../features/fleet/external/endpoint.ts';
 
 // # Agents and messages
-export { agent, NonRetryableError, type Agent, type AgentOptions, type Flow } from '../features/fleet/engine/open.ts';
+export { agent, NonRetryableError, type Agent, type AgentOptions } from '../features/fleet/engine/definition/agent.ts';
+export type { Flow } from '../features/fleet/engine/flow.ts';
 export type {
   /** A message with its id, its contract type and the ids of what caused it. */
   FlowMessage,
 } from '../features/fleet/engine/core/index.ts';
-export type { FlowOutput } from '../features/fleet/engine/open.ts';
+export type { FlowOutput } from '../features/fleet/engine/flow.ts';
 export type {
   /** Queue lengths, counts, latencies and canary state of a fleet. */
   FlowStatus,
 } from '../features/fleet/engine/core/index.ts';
-export type { CanaryOptions, AgentRelease } from '../features/fleet/engine/open.ts';
+export type { CanaryOptions, AgentRelease } from '../features/fleet/engine/definition/agent.ts';
 export { DeadlockError } from '../features/fleet/engine/failures.ts';
 export type {
   AgentContext,

@@ -5,7 +5,7 @@ import * as skein from '../../src/entry/index.ts';
 
 /** The most modules that each entry point may load, ours and those of dependencies, and the features among them. */
 const LIMITS = {
-  'skein/fleet': [535, 20, ['fleet', 'memory', 'mesh']],
+  'skein/fleet': [380, 20, ['fleet', 'memory', 'mesh']],
   'skein/memory': [550, 10, ['memory']],
   'skein/mesh': [270, 20, ['fleet', 'mesh']],
   'skein/runs': [230, 10, ['run']],

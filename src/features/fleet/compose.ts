@@ -4,7 +4,7 @@
  */
 import { parseExactJson } from '../../core/kernel/exact-json.ts';
 import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
-import { type Agent, agent as defineAgent, NonRetryableError } from './engine/open.ts';
+import { type Agent, agent as defineAgent, NonRetryableError } from './engine/definition/agent.ts';
 import { callbackMethod } from './calls/callback-url.ts';
 import { flagMethod } from './flags/read.ts';
 import { agentAddress, connectorName, partitionHost } from './names.ts';

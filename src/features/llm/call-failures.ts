@@ -4,7 +4,7 @@
  */
 import { errorMessage, type Json, PayloadTooLargeError, setField } from '../../core/kernel/index.ts';
 import { takeDetail, withDetail } from '../fleet/engine/failures.ts';
-import { NonRetryableError } from '../fleet/engine/open.ts';
+import { NonRetryableError } from '../fleet/engine/definition/agent.ts';
 import { decodeValue, encodeValue } from '../fleet/engine/storage/values.ts';
 import { type ContextChanges, isReference } from './context-changes.ts';
 

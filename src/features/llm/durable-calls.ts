@@ -8,7 +8,7 @@
 import { checkArgument, checkOptions, is, errorMessage, type OptionRule } from '../../core/kernel/index.ts';
 import type { ApprovalRequest } from '../fleet/engine/approvals/approval-store.ts';
 import type { AgentContext, Step, StepOptions } from '../fleet/engine/definition/context.ts';
-import { NonRetryableError } from '../fleet/engine/open.ts';
+import { NonRetryableError } from '../fleet/engine/definition/agent.ts';
 import { type Decision, DECISION, type DecisionOptions } from '../fleet/engine/execution/run-log.ts';
 import { runInTool } from '../fleet/engine/operations/map-items.ts';
 import { failRunningStep, noteStepInput, reserveInStep, runningStep } from '../fleet/engine/operations/step-runner.ts';

@@ -5,7 +5,7 @@ import { errorMessage, getField, InvalidOptionError, type Json, SkeinError } fro
 import type { AgentContext, Step, StepOptions } from '../fleet/engine/definition/context.ts';
 import { isFinal } from '../fleet/engine/failures.ts';
 import { parseToolValue } from '../fleet/engine/streams/model-messages.ts';
-import { NonRetryableError } from '../fleet/engine/open.ts';
+import { NonRetryableError } from '../fleet/engine/definition/agent.ts';
 import { failRunningStep, noteStepInput } from '../fleet/engine/operations/step-runner.ts';
 import { decodeValue, encodeValue } from '../fleet/engine/storage/values.ts';
 import { failedCall, restoreFailure } from './call-failures.ts';

@@ -1,6 +1,6 @@
 /** Counts the model calls that a tool or a guardrail makes by itself: those that the flow observes, and those that it reports. */
 import { checkOptions, errorMessage, InvalidOptionError, is, SkeinError } from '../../core/kernel/index.ts';
-import { NonRetryableError } from '../fleet/engine/open.ts';
+import { NonRetryableError } from '../fleet/engine/definition/agent.ts';
 import { runningStep } from '../fleet/engine/operations/step-runner.ts';
 import { asSeparate, describeReport, modelSpend, type ModelUsage } from '../fleet/engine/definition/usage.ts';
 import { currentObserver, ObservedCalls, type UsageAccount } from '../fleet/engine/spending/observed-calls.ts';

@@ -6,7 +6,7 @@
 import { resolve } from 'node:path';
 import { checkArgument, checkOptions, InvalidOptionError, is } from '../../core/kernel/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
-import { agent } from '../../features/fleet/engine/open.ts';
+import { agent } from '../../features/fleet/engine/definition/agent.ts';
 import type { Agent, AgentContext, StepOptions } from '../../features/fleet/engine/index.ts';
 import { metered } from '../../features/fleet/engine/operations/meter.ts';
 import { type BranchFacts, type BranchQuestion, readBranchFacts } from './branch-facts.ts';

@@ -4,7 +4,7 @@
  */
 import { errorMessage, sha256Hex } from '../../core/kernel/index.ts';
 import type { Agent, AgentContext } from '../../features/fleet/engine/index.ts';
-import { agent } from '../../features/fleet/engine/open.ts';
+import { agent } from '../../features/fleet/engine/definition/agent.ts';
 import type { CodingVerdict } from '../coding/contract.ts';
 import type { QueueState } from './merge-queue.ts';
 import {

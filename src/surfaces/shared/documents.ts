@@ -4,7 +4,7 @@ import type { RunRow } from '../../features/run/index.ts';
 import type { Explained, OrderedHalt, Verification } from '../../operations/index.ts';
 import type { Learned } from '../../operations/memory/learn.ts';
 import type { Recalled } from '../../operations/memory/recall.ts';
-import { iso } from './summary.ts';
+import { iso } from './iso-time.ts';
 
 export function haltDocument(halt: OrderedHalt): object {
   return { schema: 'skein.halt.v1', ...halt };

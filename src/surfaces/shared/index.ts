@@ -107,7 +107,6 @@ export { contractShortName, typeNamed } from './contract-names.ts';
 export { hint } from './nearest.ts';
 export {
   failOnOpenText,
-  iso,
   liftCommand,
   formatHalt,
   verdictDocument,
@@ -120,6 +119,7 @@ export {
   findingDocument,
   estimateSwarm,
 } from './summary.ts';
+export { iso } from './iso-time.ts';
 export { readRun, type RunStatus } from './reading.ts';
 export {
   costText,

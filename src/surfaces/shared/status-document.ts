@@ -9,8 +9,8 @@ import { readRunOrEarlier } from '../../operations/run-names.ts';
 import type { HaltRow } from '../../platform/index.ts';
 import { unwrap } from '../../platform/problem.ts';
 import { type Activity, ActivityWatch } from './agent-activity.ts';
-import { type RunStatus, readRun } from './reading.ts';
-import { iso } from './summary.ts';
+import type { RunStatus } from './reading.ts';
+import { iso } from './iso-time.ts';
 import type { Surface } from './surface.ts';
 import { type WaitingDocument, waitingDocuments } from './waiting-tasks.ts';
 
@@ -32,6 +32,7 @@ export async function readShownRun(
   surface: Surface,
 ): Promise<{ readonly run: string; readonly value: RunStatus } | null> {
   if (run === null) return null;
+  const { readRun } = await import('./reading.ts');
   if (hosts === null) return { run, value: unwrap(await readRun(runs, run, surface)) };
   return unwrap(await readRunOrEarlier(runs, run, (one) => readRun(runs, one, surface)));
 }

@@ -17,6 +17,7 @@ import { notionalPriceNotes } from '../../features/run/plan/notional-prices.ts';
 import { attemptsInOrder, progressOf, runCost } from '../../features/run/projection.ts';
 import { assessedEvidence, taskContent, taskLeftOut } from '../../features/run/verdict/evidence-display.ts';
 import { evidenceDocument } from './evidence-schema.ts';
+import { iso } from './iso-time.ts';
 import { nextStep } from './next-steps.ts';
 import { awaitsPerson, stopReasonText } from './summary-text.ts';
 import { formatDuration } from '../../core/kernel/duration.ts';
@@ -632,8 +633,4 @@ function optionalEvidence(evidence: work.Evidence | undefined): Pick<RunSummary[
 /** An object with this one field, or an empty object if the list is empty. */
 function optionalList<K extends string, T>(key: K, items: readonly T[] = []): Partial<Record<K, T[]>> {
   return items.length === 0 ? {} : ({ [key]: [...items] } as Record<K, T[]>);
-}
-
-export function iso(ms: number): string {
-  return new Date(ms).toISOString();
 }

@@ -5,7 +5,7 @@
 import { createHash, createPrivateKey, createPublicKey, type KeyObject, sign, verify } from 'node:crypto';
 import { trading } from '../../../core/contracts/index.ts';
 import { canonicalJson, checkArgument, equalJson, InvalidOptionError, is, sha256Hex } from '../../../core/kernel/index.ts';
-import { readApproval } from '../../../core/ports/index.ts';
+import { readApproval } from '../../../core/ports/gate.ts';
 import { asFinal } from '../engine/failures.ts';
 import type { AgentContext } from '../engine/index.ts';
 import { fleetServices } from './handler-services.ts';

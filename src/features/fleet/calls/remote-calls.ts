@@ -4,7 +4,7 @@
  */
 import { type Contract, type DataOf, defineContract, isContract, Type } from '../../../core/protocol/index.ts';
 import { CALL_AGENT } from '../engine/core/plan.ts';
-import { agent } from '../engine/open.ts';
+import { agent } from '../engine/definition/agent.ts';
 import type { Agent, AgentContext } from '../engine/index.ts';
 import { type Caller, callerFromContext } from '../memory/context-methods.ts';
 import { withWork } from '../engine/execution/work-ids.ts';

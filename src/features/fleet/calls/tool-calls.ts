@@ -4,7 +4,7 @@
  */
 import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 import { TOOL_AGENT, TOOL_TYPE } from '../engine/core/index.ts';
-import { agent } from '../engine/open.ts';
+import { agent } from '../engine/definition/agent.ts';
 import type { Agent } from '../engine/index.ts';
 
 const ToolCall: Contract<{ tool: string; input: unknown; approval?: string }> = defineContract(

@@ -1,15 +1,7 @@
 /** The fleet's engine, which runs agents on durable queues. */
-export {
-  type Agent,
-  agent,
-  type AgentOptions,
-  type AgentRelease,
-  type Flow,
-  type FlowOptions,
-  type FlowOutput,
-  NonRetryableError,
-  type HostInternals,
-} from './open.ts';
+export { type Agent, agent, type AgentOptions, type AgentRelease, NonRetryableError } from './definition/agent.ts';
+export type { Flow, FlowOptions, FlowOutput } from './flow.ts';
+export type { HostInternals } from './open.ts';
 export { aBudget, type Handler, anAgent } from './definition/agent.ts';
 export type { FlowServices, RunIo } from './execution/run-services.ts';
 export { anAction, Ask, Broadcast, Delegate, someLabels } from './definition/member-rules.ts';

@@ -27,16 +27,6 @@ import type { OnBehalf, SendOptions } from './client/send-options.ts';
 import { userView } from './client/user-view.ts';
 import { openSigner } from './approvals/signer.ts';
 
-export {
-  type Agent,
-  agent,
-  type AgentOptions,
-  type AgentRelease,
-  type CanaryOptions,
-  NonRetryableError,
-} from './definition/agent.ts';
-export type { Flow, FlowOptions, FlowOutput } from './flow.ts';
-
 export const DRAIN_MS = 30_000;
 const STOP_MS = 2_000; // a host that cannot commit must not keep the flow from closing
 

@@ -7,7 +7,7 @@ import type { Client } from '@a2a-js/sdk/client';
 import { findInexactNumber, parseExactJson } from '../../../core/kernel/exact-json.ts';
 import { checkOptions, getField, is, isPlainObject, errorMessage, sha256Hex } from '../../../core/kernel/index.ts';
 import { warnOnce } from '../engine/execution/replay-check.ts';
-import { NonRetryableError } from '../engine/open.ts';
+import { NonRetryableError } from '../engine/definition/agent.ts';
 import type { AgentContext } from '../engine/index.ts';
 import {
   applyAnswer,

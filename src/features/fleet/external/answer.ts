@@ -16,7 +16,7 @@ import { truncateAfter } from '../../../core/kernel/truncate.ts';
 import { activeTrace } from '../../../platform/tracing/spans.ts';
 import { type TraceContext, pickTraceContext } from '../../../core/ports/trace-context.ts';
 import type { Contract, Validator } from '../../../core/protocol/index.ts';
-import { NonRetryableError } from '../engine/open.ts';
+import { NonRetryableError } from '../engine/definition/agent.ts';
 import type { AgentContext } from '../engine/index.ts';
 import type { ExternalResult } from '../keys/external-result.ts';
 import type { RequestFields } from '../keys/statement.ts';

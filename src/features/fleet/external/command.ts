@@ -1,6 +1,6 @@
 /** A handler that runs an external program once for each message. */
 import { checkOptions, PAYLOAD_BYTES_MAX } from '../../../core/kernel/index.ts';
-import { NonRetryableError } from '../engine/open.ts';
+import { NonRetryableError } from '../engine/definition/agent.ts';
 import { applyAnswer, expectsAnswer, external, type ExternalHandler, attemptMetadata, parseAnswer } from './answer.ts';
 import { PROGRAM_RULES, type ProgramOptions, toProgramSpec, startProgram } from './programs.ts';
 

@@ -12,7 +12,7 @@ import {
   PAYLOAD_BYTES_MAX,
 } from '../../../core/kernel/index.ts';
 import { retryAfterMs } from '../../../runtime/embedded/retry-after.ts';
-import { NonRetryableError } from '../engine/open.ts';
+import { NonRetryableError } from '../engine/definition/agent.ts';
 import type { AgentContext } from '../engine/index.ts';
 import { excerpt, attemptMetadata } from './answer.ts';
 

@@ -1,6 +1,6 @@
 /** A handler that passes each message to an HTTP endpoint. */
 import { checkOptions } from '../../../core/kernel/index.ts';
-import { NonRetryableError } from '../engine/open.ts';
+import { NonRetryableError } from '../engine/definition/agent.ts';
 import { applyAnswer, expectsAnswer, external, type ExternalHandler, parseAnswer, requestSignature } from './answer.ts';
 import {
   ENDPOINT_RULES,

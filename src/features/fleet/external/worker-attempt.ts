@@ -11,7 +11,7 @@
  */
 import { describeValue, NonDeterminismError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { NonRetryableError } from '../engine/open.ts';
+import { NonRetryableError } from '../engine/definition/agent.ts';
 import type { AgentContext } from '../engine/index.ts';
 import {
   checkResult,

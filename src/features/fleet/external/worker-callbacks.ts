@@ -4,7 +4,7 @@
  */
 import { describeValue, errorMessage } from '../../../core/kernel/index.ts';
 import { keepAwaited } from '../engine/inference.ts';
-import { NonRetryableError } from '../engine/open.ts';
+import { NonRetryableError } from '../engine/definition/agent.ts';
 import type { AgentContext } from '../engine/index.ts';
 import { type Line, pickFields } from './worker-line.ts';
 

@@ -3,7 +3,7 @@
  * errors in both directions.
  */
 import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
-import { NonRetryableError } from '../engine/open.ts';
+import { NonRetryableError } from '../engine/definition/agent.ts';
 import { excerpt } from './answer.ts';
 
 export const PROTOCOL_VERSION = 1;

@@ -7,7 +7,7 @@ import { findInexactNumber } from '../../../core/kernel/exact-json.ts';
 import { errorMessage, PAYLOAD_BYTES_MAX } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { LineFramer } from '../../../runtime/embedded/line-framer.ts';
-import { NonRetryableError } from '../engine/open.ts';
+import { NonRetryableError } from '../engine/definition/agent.ts';
 import type { AgentContext } from '../engine/index.ts';
 import { excerpt } from './answer.ts';
 import type { Exit, Program, ProgramSpec } from '../io/index.ts';

@@ -5,7 +5,7 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { describeValue, errorMessage } from '../../../core/kernel/index.ts';
-import { NonRetryableError } from '../engine/open.ts';
+import { NonRetryableError } from '../engine/definition/agent.ts';
 import type { AgentContext, Step } from '../engine/index.ts';
 import { traceFor } from './answer.ts';
 import { type Line, pickFields, type Send } from './worker-line.ts';

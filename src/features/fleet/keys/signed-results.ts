@@ -1,6 +1,6 @@
 /** Verifies the result of an external agent against the key registry, and stores its signature for `skein proof`. */
 import { copyJson, errorMessage, type Json } from '../../../core/kernel/index.ts';
-import { NonRetryableError } from '../engine/open.ts';
+import { NonRetryableError } from '../engine/definition/agent.ts';
 import type { MeshAccounts } from '../mesh/accounts.ts';
 import { handlerOperationId } from '../names.ts';
 import type { KeyRegistry } from './registry.ts';

@@ -10,7 +10,7 @@ import { memory, memoryMetadata } from '../../../core/contracts/index.ts';
 import { canonicalJson, sha256Hex } from '../../../core/kernel/index.ts';
 import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
-import { agent, NonRetryableError } from '../engine/open.ts';
+import { agent, NonRetryableError } from '../engine/definition/agent.ts';
 import { asStorageFailure } from '../engine/failures.ts';
 import type { Agent, AgentContext } from '../engine/index.ts';
 import { noteStepInput } from '../engine/operations/step-runner.ts';

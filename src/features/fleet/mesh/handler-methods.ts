@@ -10,7 +10,7 @@ import { anAction } from '../engine/definition/member-rules.ts';
 import { findInvalidReserve } from '../engine/core/limits/budgets.ts';
 import { MESH_AGENT, MESH_TYPE } from '../engine/core/plan.ts';
 import type { Agent, AgentContext } from '../engine/index.ts';
-import { agent, NonRetryableError } from '../engine/open.ts';
+import { agent, NonRetryableError } from '../engine/definition/agent.ts';
 import { acceptPayload } from '../engine/storage/payloads.ts';
 import { GATHER_RULES } from '../../mesh/gather/options.ts';
 import type { ExternalResult } from '../keys/external-result.ts';

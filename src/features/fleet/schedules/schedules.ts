@@ -5,7 +5,7 @@
  */
 import { is, type OptionRules } from '../../../core/kernel/index.ts';
 import { aContract, type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
-import { agent } from '../engine/open.ts';
+import { agent } from '../engine/definition/agent.ts';
 import type { Agent } from '../engine/index.ts';
 import { acceptPayload } from '../engine/storage/payloads.ts';
 import { deriveWorkId, withWork } from '../engine/execution/work-ids.ts';

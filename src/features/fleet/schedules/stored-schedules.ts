@@ -9,7 +9,7 @@ import type { Input } from '../engine/client/input.ts';
 import { newId } from '../engine/client/real-time.ts';
 import { SCHEDULES_AGENT } from '../engine/core/index.ts';
 import { deriveWorkId, withWork } from '../engine/execution/work-ids.ts';
-import { type Agent, agent, NonRetryableError } from '../engine/open.ts';
+import { type Agent, agent, NonRetryableError } from '../engine/definition/agent.ts';
 import type { AgentCalls } from '../mesh/gather/gather-agents.ts';
 import { type CatchUp, Recurrence } from './recurrence.ts';
 

@@ -5,7 +5,7 @@
 import { getField, sha256Hex } from '../../../core/kernel/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
 import { choosePartitioner } from '../../../migrations/features/fleet/topics/partitioner.ts';
-import { NonRetryableError } from '../engine/open.ts';
+import { NonRetryableError } from '../engine/definition/agent.ts';
 import { askFlow } from '../engine/ask.ts';
 import type { StartedFleet } from '../backend.ts';
 import { connectorName } from '../names.ts';

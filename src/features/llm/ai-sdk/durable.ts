@@ -6,7 +6,7 @@ import { isDeepStrictEqual, types } from 'node:util';
 import type { EmbeddingModel, ImageModel, LanguageModel, ModelMessage, ToolApprovalStatus, ToolSet } from 'ai';
 import { checkArgument, is, type Json } from '../../../core/kernel/index.ts';
 import { hasMarker } from '../../fleet/engine/execution/run-log.ts';
-import { NonRetryableError } from '../../fleet/engine/open.ts';
+import { NonRetryableError } from '../../fleet/engine/definition/agent.ts';
 import { runningStep } from '../../fleet/engine/operations/step-runner.ts';
 import { claimContext, isReference } from '../context-changes.ts';
 import {

@@ -4,7 +4,7 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { errorMessage } from '../../../core/kernel/index.ts';
-import { NonRetryableError } from '../../fleet/engine/open.ts';
+import { NonRetryableError } from '../../fleet/engine/definition/agent.ts';
 import { runningStep } from '../../fleet/engine/operations/step-runner.ts';
 import type { DurableContext } from '../durable-calls.ts';
 import { runServices } from '../../fleet/engine/execution/context-services.ts';

@@ -4,7 +4,7 @@
  */
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import type { AgentContext } from '../../fleet/engine/definition/context.ts';
-import { NonRetryableError } from '../../fleet/engine/open.ts';
+import { NonRetryableError } from '../../fleet/engine/definition/agent.ts';
 import { operationsAhead } from '../../fleet/engine/execution/run-log.ts';
 import type { ToolCall } from '../tool-step.ts';
 import { CLIENT_WAIT, type UiChunk } from './ui-chunks.ts';

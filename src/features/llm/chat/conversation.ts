@@ -13,7 +13,7 @@ import { userKey } from '../../../core/protocol/user-key.ts';
 import type { StreamEntry } from '../../fleet/engine/core/index.ts';
 import { privateKey } from '../../fleet/engine/core/threads.ts';
 import type { ReadThreads, Thread, ThreadDeletion, ThreadMessage } from '../../fleet/engine/storage/thread-queries.ts';
-import type { Flow } from '../../fleet/engine/open.ts';
+import type { Flow } from '../../fleet/engine/flow.ts';
 import { mayBeTurnOf } from '../../../migrations/features/llm/state-only-turns.ts';
 import { isToolApprovalRequest } from '../durable-calls.ts';
 import { omittedFile } from './attachments.ts';

@@ -5,7 +5,7 @@
 import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { AgentContext } from '../../fleet/engine/definition/context.ts';
-import { type Agent, agent, type AgentOptions } from '../../fleet/engine/open.ts';
+import { type Agent, agent, type AgentOptions } from '../../fleet/engine/definition/agent.ts';
 import type { DurableOptions } from '../durable-calls.ts';
 import { answerTurn, type ChatOptions, type ChatSdk } from './answer-turn.ts';
 import { hasListPrice } from '../../../shared/llm/model-prices.ts';

@@ -12,7 +12,7 @@ import { groupLetters, type LetterFilter, type LetterPlan, planLetters } from '.
 import { displayName } from '../../../platform/host-address.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
-import { iso } from '../../shared/summary.ts';
+import { iso } from '../../shared/iso-time.ts';
 import type { Reply, Surface } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
 import { confirmPlan } from '../confirmation.ts';

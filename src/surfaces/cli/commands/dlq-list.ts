@@ -11,7 +11,7 @@ import {
   type LetterStores,
 } from '../../../operations/dead-letters.ts';
 import { type LetterFilter, visitLetters } from '../../../operations/letter-groups.ts';
-import { iso } from '../../shared/summary.ts';
+import { iso } from '../../shared/iso-time.ts';
 import type { ExitCode, Reply, Terminal } from '../../shared/surface.ts';
 import { type Cell, clean, type Style, table, wrap } from '../../shared/terminal.ts';
 import { letterOwnerName } from './dlq-groups.ts';

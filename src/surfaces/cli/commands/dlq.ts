@@ -21,7 +21,7 @@ import { listGroups, describeNextStart, settleAll } from './dlq-groups.ts';
 import { letterSubject, listLetters, withTimes } from './dlq-list.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
-import { iso } from '../../shared/summary.ts';
+import { iso } from '../../shared/iso-time.ts';
 import { type ExitCode, type Reply, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, type Style } from '../../shared/terminal.ts';
 

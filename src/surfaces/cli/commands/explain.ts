@@ -10,7 +10,7 @@ import { explainSubject } from '../../../operations/timelines.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import { explanationDocument } from '../../shared/documents.ts';
 import type { Parsed } from '../../shared/flags.ts';
-import { iso } from '../../shared/summary.ts';
+import { iso } from '../../shared/iso-time.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';
 import { beside, clean, clock, type Style, wrap } from '../../shared/terminal.ts';
 import { titleBeside } from '../../shared/titles.ts';

@@ -26,7 +26,7 @@ import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { isHomeNamed } from '../../shared/home.ts';
 import { hint } from '../../shared/nearest.ts';
-import { iso } from '../../shared/summary.ts';
+import { iso } from '../../shared/iso-time.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, type Style } from '../../shared/terminal.ts';
 import { operate } from '../deployment.ts';

@@ -7,7 +7,7 @@ import { plural } from '../../../core/kernel/plural.ts';
 import { displayName, recordText } from '../../../core/structures/plain-names.ts';
 import type { Citation, Counted, EventKind, HaltAccount, Postmortem } from '../../../operations/ledger/postmortem/types.ts';
 import { formatDuration } from '../../../core/kernel/index.ts';
-import { iso } from '../../shared/summary.ts';
+import { iso } from '../../shared/iso-time.ts';
 import { clean } from '../../shared/terminal.ts';
 
 /** The rows of the Impact table: each kind of event with its label. `flag` is a change to a feature flag. */

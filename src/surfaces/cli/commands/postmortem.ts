@@ -2,7 +2,7 @@
 import { ledgerTarget } from '../../../operations/targets.ts';
 import { unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
-import { iso } from '../../shared/summary.ts';
+import { iso } from '../../shared/iso-time.ts';
 import { type ExitCode, type Surface, wantsJson, type Reply, conclude } from '../../shared/surface.ts';
 import { operate } from '../deployment.ts';
 import { readPeriod } from '../period.ts';

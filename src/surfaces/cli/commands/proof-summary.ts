@@ -7,7 +7,7 @@ import { referencedBlob } from '../../../core/protocol/stored-payload.ts';
 import type { ProvedFact } from '../../../features/fleet/inspect/proof-check.ts';
 import { CALLBACK_STEP } from '../../../features/fleet/engine/client/callbacks.ts';
 import { parseStepKey, SharedValuesByItem, type StepEntry } from '../../../features/fleet/engine/storage/payloads.ts';
-import { iso } from '../../shared/summary.ts';
+import { iso } from '../../shared/iso-time.ts';
 import { clean } from '../../shared/terminal.ts';
 
 const VALUE_CHARS = 120;

@@ -9,7 +9,7 @@ import { matchesAnswer, type SentMessage, withSignaturesOf } from '../../../feat
 import { proveHistory } from '../../../operations/history.ts';
 import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
-import { iso } from '../../shared/summary.ts';
+import { iso } from '../../shared/iso-time.ts';
 import type { ExitCode, Reply, Surface } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
 import { operate } from '../deployment.ts';

@@ -5,7 +5,7 @@ import type { PrunedHost } from '../../../operations/ledger/prune.ts';
 import { displayName } from '../../../platform/host-address.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
-import { iso } from '../../shared/summary.ts';
+import { iso } from '../../shared/iso-time.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';
 import { bytes, clean, type Style } from '../../shared/terminal.ts';
 import { operate } from '../deployment.ts';

@@ -14,7 +14,7 @@ import type { Deployment, DirectoryDeployment } from '../../../operations/index.
 import type { HaltRow, ResumeReport } from '../../../platform/index.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
-import { iso } from '../../shared/summary.ts';
+import { iso } from '../../shared/iso-time.ts';
 import type { Reply, Surface } from '../../shared/surface.ts';
 import { clean, type Style } from '../../shared/terminal.ts';
 import { confirmRelaxation } from '../confirmation.ts';

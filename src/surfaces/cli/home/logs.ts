@@ -5,7 +5,7 @@ import type { Outcome } from '../../../platform/index.ts';
 import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
-import { iso } from '../../shared/summary.ts';
+import { iso } from '../../shared/iso-time.ts';
 import { type ExitCode, streamStyle, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, type Style } from '../../shared/terminal.ts';
 import { toFlowEvent, type FlowEvent } from './flow-events.ts';

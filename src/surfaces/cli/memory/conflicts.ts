@@ -12,7 +12,7 @@ import { findScope } from '../../../operations/memory/targets.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { memory } from '../../../core/contracts/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
-import { iso } from '../../shared/summary.ts';
+import { iso } from '../../shared/iso-time.ts';
 import type { ExitCode } from '../../shared/surface.ts';
 import type { PrintResult } from './output.ts';
 import { beside, clean, symbol, wrap } from '../../shared/terminal.ts';

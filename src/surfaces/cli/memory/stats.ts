@@ -10,7 +10,7 @@ import { plural } from '../../../core/kernel/plural.ts';
 import { isOtherAgentsScope, type MemoryAccess } from '../../../features/memory/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import type { Parsed } from '../../shared/flags.ts';
-import { iso } from '../../shared/summary.ts';
+import { iso } from '../../shared/iso-time.ts';
 import type { ExitCode } from '../../shared/surface.ts';
 import type { PrintResult } from './output.ts';
 import { bytes, type Cell, clean, symbol, table } from '../../shared/terminal.ts';

@@ -1,24 +1,20 @@
-/** Renders `skein status`: the tasks that need a person, one run with its tasks and cost, and the other hosts. */
+/** Renders one run for `skein status`, with its tasks, agents and cost. */
 import { plural } from '../../../core/kernel/plural.ts';
 import { taskDetailText } from '../../../core/structures/plain-names.ts';
 import type { work } from '../../../core/contracts/index.ts';
-import type { Status } from '../../../operations/index.ts';
-import { listTasks } from '../../../operations/repo/open.ts';
-import { readShownRun, runStatusDocument, statusDocument } from '../../shared/status-document.ts';
 import { type Activity, activityText } from '../../shared/agent-activity.ts';
 import { attemptRole, byNumber, isRejected } from '../../shared/attempt-text.ts';
 import { headLine } from './progress.ts';
 import { nextPart, sectionTitle } from './report.ts';
 import type { RunStatus } from '../../shared/reading.ts';
 import { concernsUser, costText, continueCommands, outcomeText, stateText } from '../../shared/summary-text.ts';
-import { attemptCost, liftCommand, formatHalt, iso } from '../../shared/summary.ts';
+import { attemptCost, formatHalt } from '../../shared/summary.ts';
+import { iso } from '../../shared/iso-time.ts';
 import { usageLimitText } from '../../shared/usage-limits.ts';
-import type { Surface, Reply } from '../../shared/surface.ts';
 import { bytes, type Cell, clean, clock, costAmount, money, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
 import { labelText } from '../../../core/protocol/runs/completion.ts';
 import { titleBeside } from '../../shared/titles.ts';
-import { waitingLines } from '../../shared/waiting-tasks.ts';
 import { countTasks, wholeTasks } from '../../../features/run/task-rounds.ts';
 import { deliveredTasks, wholeTaskDocuments } from '../../shared/whole-tasks.ts';
 import { collapsedLines, groupTasks } from '../../shared/collapsed-tasks.ts';
@@ -47,44 +43,6 @@ type KnownTasks = Partial<Record<'landed' | 'listed', ReadonlySet<string> | unde
 const NEEDS_PERSON: ReadonlySet<work.TaskState> = new Set(['open', 'failed', 'held', 'needs-input']);
 const AGENTS_SHOWN = 50;
 const TASKS_SHOWN = 200; // without --all
-
-export async function statusReply(status: Status, surface: Surface, listsAll = false): Promise<Reply> {
-  if (status.kind === 'postgres') {
-    const { clusterText } = await import('../cluster/status.ts');
-    return { document: await statusDocument(status, surface), text: (style) => clusterText(status, style) };
-  }
-  const { runs, hosts } = status;
-  const renderHosts = hosts && (await import('../home/status.ts')).hostsText.bind(null, hosts);
-  const shown = await readShownRun(status, surface);
-  if (shown === null) return { document: await statusDocument({ ...status, run: null }, surface), text: renderHosts! };
-  const { run, value: read } = shown;
-  const list = await listTasks(runs);
-  const document = runStatusDocument(status, read, list);
-  const { inbox } = document;
-  const known = {
-    landed: list.landed.get(run),
-    listsAll,
-    listed: new Set(inbox.flatMap((one) => (one.run === run ? (one.follows ?? one.task) : []))),
-  };
-  const listing = listsAll ? { perKindMax: Infinity } : { listCommand: `skein status ${status.isNamed ? `${run} ` : ''}--all` };
-  // Also show the halts that do not apply to this run, for example because the run has ended. They may still block the next run.
-  const otherHalts = read.halts.filter(({ id }) => !read.summary.halts.some((halt) => halt.id === id));
-  const text: Reply['text'] = (style) => [
-    ...otherHalts.flatMap((halt) => [
-      style.paint('alarm', clean(formatHalt(halt))),
-      ...(liftCommand(halt) === '' ? [] : [`  to lift it: ${liftCommand(halt)}`]),
-    ]),
-    ...withGap(waitingLines(inbox, status.isNamed ? [] : list.unreadable, style, listing)),
-    ...(inbox.length + list.unreadable.length === 0 && !status.isNamed ? ['no task needs you', ''] : []),
-    ...statusText(read, surface.now(), style, document.agents, known),
-    ...(renderHosts === null ? [] : ['', ...renderHosts(style, inbox.length > 0)]),
-  ];
-  return { document, text };
-}
-
-function withGap(lines: readonly string[]): readonly string[] {
-  return lines.length === 0 ? lines : [...lines, ''];
-}
 
 /** The cost of an attempt, if it is known. A running attempt with a budget shows the amount that is reserved for it. */
 function formatAttemptCost(task: work.TaskRecord, attempt: work.AttemptRecord): string {

@@ -6,7 +6,8 @@ import type { Static } from 'typebox';
 import { activeHalts } from '../../../operations/index.ts';
 import type { HaltRow } from '../../../platform/index.ts';
 import { HALT_MODES, haltEpoch, Type } from '../../../core/protocol/index.ts';
-import { liftCommand, iso } from '../../shared/summary.ts';
+import { liftCommand } from '../../shared/summary.ts';
+import { iso } from '../../shared/iso-time.ts';
 import { CachedSource, Texts } from './inbox/inbox-sources.ts';
 
 /** Most severe first. */

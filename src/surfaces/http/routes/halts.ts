@@ -14,7 +14,7 @@ import {
 } from '../../../operations/index.ts';
 import type { ResumeReport } from '../../../platform/index.ts';
 import { isHaltScope, Type } from '../../../core/protocol/index.ts';
-import { iso } from '../../shared/summary.ts';
+import { iso } from '../../shared/iso-time.ts';
 import type { ApiContext } from '../context.ts';
 import { ApiError } from '../errors.ts';
 import { Page, PAGE, paginate } from '../pagination.ts';

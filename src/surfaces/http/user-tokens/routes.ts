@@ -7,7 +7,7 @@ import { COMMENT_CHARS_MAX, type MessageInfo, type StreamEvent } from '../../../
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { typeNamed } from '../../shared/contract-names.ts';
-import { iso } from '../../shared/summary.ts';
+import { iso } from '../../shared/iso-time.ts';
 import { ApiError, notFound } from '../errors.ts';
 import type { ServerEvent } from '../events.ts';
 import { askFleet, FleetParams } from '../fleet-requests.ts';

@@ -8,7 +8,7 @@ import { CRASHED, type Machine, SimulatedProcess } from '../../../../src/feature
 import type { FlowClient } from '../../../../src/features/fleet/engine/client/client.ts';
 import { describeFlow } from '../../../../src/features/fleet/engine/definition/description.ts';
 import { offlineBlobs } from '../../../../src/features/fleet/engine/testing/offline.ts';
-import { agent } from '../../../../src/features/fleet/engine/open.ts';
+import { agent } from '../../../../src/features/fleet/engine/definition/agent.ts';
 import { seededRandom } from '../../../../src/core/kernel/index.ts';
 import type { Actor } from '../../../../src/core/ports/index.ts';
 import { defineContract, Type } from '../../../../src/core/protocol/index.ts';

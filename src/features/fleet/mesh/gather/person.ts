@@ -7,7 +7,7 @@ import { aContract, type Contract } from '../../../../core/protocol/index.ts';
 import { type AgentPayload, ANSWER_PREFIX } from '../../engine/core/index.ts';
 import type { Agent, AgentContext } from '../../engine/index.ts';
 import { Ask, Broadcast, Delegate } from '../../engine/definition/member-rules.ts';
-import { agent, NonRetryableError } from '../../engine/open.ts';
+import { agent, NonRetryableError } from '../../engine/definition/agent.ts';
 import type { FlowServices, RunIo } from '../../engine/execution/run-services.ts';
 
 /** The attribute of a question that says when nobody needs its answer any more, in milliseconds since the epoch. */

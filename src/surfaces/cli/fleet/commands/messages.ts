@@ -7,7 +7,7 @@ import { type FleetMessage, type MessagePage, searchEverywhere, searchMessages }
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { resolveHome, locationFromFlags } from '../../../shared/home.ts';
-import { iso } from '../../../shared/summary.ts';
+import { iso } from '../../../shared/iso-time.ts';
 import { hideLogins, type Reply, type Surface } from '../../../shared/surface.ts';
 import { clean, type Style } from '../../../shared/terminal.ts';
 import { clusterSettings } from '../../deployment.ts';

@@ -10,7 +10,7 @@ import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { operatorKeyPath } from '../halting.ts';
 import { confirmRelaxation } from '../../confirmation.ts';
-import { iso } from '../../../shared/summary.ts';
+import { iso } from '../../../shared/iso-time.ts';
 import { openState } from '../../../shared/home.ts';
 import { type ExitCode, type Reply, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';

@@ -10,7 +10,7 @@ import { unwrap, ProblemError } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { operate } from '../../deployment.ts';
 import { operatorKeyPath } from '../halting.ts';
-import { iso } from '../../../shared/summary.ts';
+import { iso } from '../../../shared/iso-time.ts';
 import type { Surface, Reply } from '../../../shared/surface.ts';
 import type { Style } from '../../../shared/terminal.ts';
 

@@ -9,7 +9,7 @@ import type { AgentProfile } from '../../../../features/run/history/reputation/t
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { hint } from '../../../shared/nearest.ts';
-import { iso } from '../../../shared/summary.ts';
+import { iso } from '../../../shared/iso-time.ts';
 import { type Reply, skeinFile, type Surface } from '../../../shared/surface.ts';
 import { type Cell, clean, money, type Style, table, wrap } from '../../../shared/terminal.ts';
 import { definedAgents } from '../../config/config.ts';

@@ -11,7 +11,7 @@ import { hint } from '../../../shared/nearest.ts';
 import { readRun } from '../../../shared/reading.ts';
 import { openTasks, runReportLines } from '../report.ts';
 import { stopReasonText } from '../../../shared/summary-text.ts';
-import { iso } from '../../../shared/summary.ts';
+import { iso } from '../../../shared/iso-time.ts';
 import { emit, type ExitCode, type Reply, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { bytes, type Cell, costAmount, type Style, table } from '../../../shared/terminal.ts';
 

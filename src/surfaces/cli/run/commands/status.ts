@@ -21,7 +21,7 @@ export async function statusCommand(flags: Parsed, surface: Surface): Promise<Ex
     const status = await deployment.status(word ?? null);
     const { spendingLines, statusSpending } = await import('../../home/spending.ts');
     const spending = await statusSpending(deployment, status, word ?? null, flags.number('spending'));
-    const { statusReply } = await import('../status-text.ts');
+    const { statusReply } = await import('../status-reply.ts');
     const { document, text } = await statusReply(status, surface, flags.on('all'));
     if (spending === null) return { document, text };
     const isSpendingFirst = flags.number('spending') !== null;

@@ -1,6 +1,6 @@
 /** The route that lists the coding agents that have worked in the repository, with their capabilities and reputations. */
 import { Type } from '../../../../core/protocol/index.ts';
-import { iso } from '../../../shared/summary.ts';
+import { iso } from '../../../shared/iso-time.ts';
 import { unwrap } from '../../errors.ts';
 import { type Route, route } from '../../route.ts';
 

@@ -9,7 +9,7 @@ import type { Json } from '../../../../core/kernel/index.ts';
 import { countDroppedInvalid, type FoundLetter, getLetters, type LetterStore, planRetry } from '../../../../operations/index.ts';
 import { ProblemError } from '../../../../platform/index.ts';
 import { Type } from '../../../../core/protocol/index.ts';
-import { iso } from '../../../shared/summary.ts';
+import { iso } from '../../../shared/iso-time.ts';
 import type { ApiContext } from '../../context.ts';
 import { ApiError, unwrap } from '../../errors.ts';
 import { decodeCursor, Page, PAGE, PAGE_SIZE, paginate, SortKey } from '../../pagination.ts';

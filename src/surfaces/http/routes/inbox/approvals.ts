@@ -11,7 +11,7 @@ import {
 import { Type } from '../../../../core/protocol/index.ts';
 import { referencedBlob } from '../../../../core/protocol/stored-payload.ts';
 import { decideApprovals, filterApprovals, type StoredApprovals } from '../../../../operations/index.ts';
-import { iso } from '../../../shared/summary.ts';
+import { iso } from '../../../shared/iso-time.ts';
 import type { ApiContext } from '../../context.ts';
 import { ApiError } from '../../errors.ts';
 import { requestUser, USER } from '../../fleet-requests.ts';

@@ -8,7 +8,7 @@ import type { MemoryAccess } from '../../../../features/memory/index.ts';
 import { listMemories, type StoredMemory } from '../../../../features/memory/list-memories.ts';
 import { readStore } from '../../../../platform/index.ts';
 import { Type } from '../../../../core/protocol/index.ts';
-import { iso } from '../../../shared/summary.ts';
+import { iso } from '../../../shared/iso-time.ts';
 import type { ApiContext } from '../../context.ts';
 import { notFound } from '../../errors.ts';
 import { Page, PAGE, paginate } from '../../pagination.ts';

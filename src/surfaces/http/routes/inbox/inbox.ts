@@ -3,7 +3,7 @@ import type { Static, TSchema } from 'typebox';
 import { Type } from '../../../../core/protocol/index.ts';
 import type { LetterStore } from '../../../../operations/index.ts';
 import { fleetTaskLabel } from '../../../shared/task-evidence.ts';
-import { iso } from '../../../shared/summary.ts';
+import { iso } from '../../../shared/iso-time.ts';
 import type { ApiContext } from '../../context.ts';
 import { decodeCursor, Page, PAGE, paginate, SortKey } from '../../pagination.ts';
 import { type Route, route } from '../../route.ts';

@@ -4,7 +4,7 @@ import type { Static } from 'typebox';
 import { copyJson } from '../../../../core/kernel/index.ts';
 import { Type } from '../../../../core/protocol/index.ts';
 import { type OpenQuestion, readQuestions } from '../../../../features/fleet/inspect/questions.ts';
-import { iso } from '../../../shared/summary.ts';
+import { iso } from '../../../shared/iso-time.ts';
 import type { ApiContext } from '../../context.ts';
 import { ApiError } from '../../errors.ts';
 import { askFleet, FleetParams } from '../../fleet-requests.ts';

@@ -7,7 +7,7 @@ import type { Static } from 'typebox';
 import { Type } from '../../../../core/protocol/index.ts';
 import type { FleetTask } from '../../../../operations/index.ts';
 import type { TaskOutline } from '../../../../operations/repo/index.ts';
-import { iso } from '../../../shared/summary.ts';
+import { iso } from '../../../shared/iso-time.ts';
 import { fleetTaskLabel } from '../../../shared/task-evidence.ts';
 import type { ApiContext } from '../../context.ts';
 import { Page, PAGE, paginate } from '../../pagination.ts';

@@ -12,7 +12,7 @@ import { storedOutput } from '../../../../migrations/features/run/history/stored
 import { RunTranscripts, type TranscriptEvent } from '../../../../features/run/history/transcripts.ts';
 import { Type } from '../../../../core/protocol/index.ts';
 import { attemptMarks, shownCommit, withoutShifted } from '../../../shared/diff-marks.ts';
-import { iso } from '../../../shared/summary.ts';
+import { iso } from '../../../shared/iso-time.ts';
 import type { ApiContext } from '../../context.ts';
 import { notFound, unwrap } from '../../errors.ts';
 import { decodeCursor, encodeCursor, Page, PAGE } from '../../pagination.ts';

@@ -20,7 +20,7 @@ import type { Outcome } from '../../../../platform/index.ts';
 import { completionText, labelText } from '../../../../core/protocol/runs/completion.ts';
 import { Type } from '../../../../core/protocol/index.ts';
 import { attemptRole } from '../../../shared/attempt-text.ts';
-import { iso } from '../../../shared/summary.ts';
+import { iso } from '../../../shared/iso-time.ts';
 import { evidenceStepText } from '../../../shared/summary-text.ts';
 import { type Labelled, taskLabel } from '../../../shared/task-evidence.ts';
 import type { ApiContext } from '../../context.ts';

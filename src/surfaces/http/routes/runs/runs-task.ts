@@ -9,7 +9,8 @@ import { listedRequirements, objectionSections } from '../../../../features/run/
 import { reproductionPatch } from '../../../../features/run/history/reproduction-patch.ts';
 import type { RunView } from '../../../../features/run/index.ts';
 import { decisionLines } from '../../../../features/run/agents/context/run-context.ts';
-import { taskDocument, verdictDocument, iso } from '../../../shared/summary.ts';
+import { taskDocument, verdictDocument } from '../../../shared/summary.ts';
+import { iso } from '../../../shared/iso-time.ts';
 import { attemptRole } from '../../../shared/attempt-text.ts';
 import { attemptEvidence, attemptEvidenceLines, attemptLabel, taskLabel } from '../../../shared/task-evidence.ts';
 import { attemptMarks } from '../../../shared/diff-marks.ts';
