@@ -164,6 +164,13 @@ test.each([
   ['runs drop 1 --dry-run', 'skein runs drop has no flag --dry-run; it is for prune'],
   ['policy check --last 5', 'it is for shadow'],
   ['flow list --messages 5', 'it is for fuzz'],
+  ['flow rollback shop count --yes', 'skein flow rollback has no flag --yes; it is for promote'],
+  ['operators key new.key --key old.key', 'skein operators key has no flag --key; it is for list, set'],
+  ['lease serve --key my.key', 'skein lease serve has no flag --key; it is for end'],
+  ['lease follow ../other --yes', 'skein lease follow has no flag --yes; it is for end'],
+  ['dlq list --yes', '--yes needs --all'],
+  ['dlq drop 3f9a --yes', '--yes needs --all'],
+  ['cancel parser --yes', '--yes needs --all'],
   ['resume halt/3 --max-cost 5', '--max-cost applies to resuming a run'],
   ['verify --local --store postgres://127.0.0.1/none', '--local excludes --store'],
 ])('skein %s refuses the flag that it would ignore', async (line, what) => {

@@ -186,7 +186,7 @@ export const AUDIT: Commands = {
       all: { type: 'boolean', help: 'With `retry` or `drop`: every dead letter that matches, oldest first' },
       cause: { type: 'string', value: 'ID', help: 'Only this cause, as `groups` prints it' },
       ...MESSAGE_FILTER,
-      yes: { type: 'boolean', help: 'With `--all`: do not ask for confirmation' },
+      yes: { type: 'boolean', needs: ['all'], help: 'With `--all`: do not ask for confirmation' },
       restart: {
         type: 'boolean',
         excludes: { flags: ['from'] },

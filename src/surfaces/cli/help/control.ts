@@ -3,7 +3,7 @@
  * `Command` (see `command.ts`): its help text, its flags, and a `load` function that imports its implementation.
  */
 import { COUNT, integer, number } from '../../shared/flag-types.ts';
-import { MESSAGE_ONLY_FLAGS, ON_CLUSTER, type Flags, HOME, KEY, YES } from '../../shared/flags.ts';
+import { MESSAGE_ONLY_FLAGS, ON_CLUSTER, type Flags, forSubcommands, HOME, KEY, YES } from '../../shared/flags.ts';
 import type { Commands } from './command.ts';
 import { MESSAGE_FILTER, MESSAGE_STATE, RUNNING_FLEET } from './fleet.ts';
 
@@ -64,7 +64,7 @@ export const CONTROL: Commands = {
       ...MESSAGE_FILTER,
       ...MESSAGE_STATE,
       'dry-run': { type: 'boolean', help: 'With `--all`: only say what would be cancelled' },
-      yes: { type: 'boolean', help: 'With `--all`: do not ask for confirmation' },
+      yes: { type: 'boolean', needs: ['all'], help: 'With `--all`: do not ask for confirmation' },
       ...RUNNING_FLEET,
     },
     commonFlags: ['run', 'all', 'state', 'key', 'user', 'dry-run', 'yes', 'fleet'],
@@ -107,7 +107,7 @@ export const CONTROL: Commands = {
         help: 'set: number of different roles needed to lift a halt',
         default: '1',
       },
-      ...KEY,
+      ...forSubcommands(KEY, ['list', 'set']),
       ...HOME,
       ...ON_CLUSTER,
     },
@@ -146,8 +146,7 @@ export const CONTROL: Commands = {
         help: 'follow: maximum offset between the two clocks. If it is above 250 or unknown, each lease is requested separately',
         default: 'unknown',
       },
-      ...KEY,
-      ...YES,
+      ...forSubcommands({ ...KEY, ...YES }, ['end']),
     },
     examples: [["skein lease follow 'ssh main skein lease serve --home /srv/app/.skein'", 'Follow a machine over SSH']],
     guide: 'guides/halt.md',

@@ -7,7 +7,7 @@
  */
 import type { FaultClass } from '../../../features/simulate/index.ts';
 import { COUNT, custom, HTTP_URL, integer, ADDRESS, DATE, number, oneOf, type Pair, timeout } from '../../shared/flag-types.ts';
-import { CLUSTER, ON_CLUSTER_FLEET, HOME, NO_SUBCOMMAND, RUN, YES } from '../../shared/flags.ts';
+import { CLUSTER, forSubcommands, ON_CLUSTER_FLEET, HOME, NO_SUBCOMMAND, RUN, YES } from '../../shared/flags.ts';
 import type { Commands } from './command.ts';
 
 /** The flags with which `skein mcp` and `skein a2a` select a fleet to offer to their clients. */
@@ -327,7 +327,7 @@ export const MEMORY_AND_FLOWS: Commands = {
         help: 'fuzz: number of messages per agent',
         default: '2000',
       },
-      ...YES,
+      ...forSubcommands(YES, ['promote']),
     },
     commonFlags: ['agent', 'next', 'from', 'to', 'seed', 'messages'],
     examples: [
