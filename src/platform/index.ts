@@ -58,7 +58,7 @@ export { drill } from './halt/drill.ts';
 export { loadRestriction, type Vocabulary } from './policy/restriction.ts';
 export { guarded, warn } from './callbacks.ts';
 export { withoutNulls } from './host-options.ts';
-export { refuseRemovedOptions } from './removed-options.ts';
+export { refuseRemovedOptions, removedOptionProblem } from './removed-options.ts';
 export { NewerPolicyFormatError, PolicyFiles } from './policy/state.ts';
 export { type RecordedDecision, readDecisions, decisionsAmong } from './host-decisions.ts';
 export {

@@ -30,6 +30,7 @@ const REMOVED = {
   memory: { federateUniversal: 'store what a federation must not get in another scope than "universal"' },
   shard: { atOnce: 'use "concurrency"' },
   goal: { says: 'use "description"', unasked: 'use "runByDefault"' },
+  runRequest: { sandboxRequired: 'delete it, because every run needs the full sandbox unless "sandbox" is false' },
 } as const;
 
 /**
@@ -38,10 +39,13 @@ const REMOVED = {
  * @throws InvalidOptionError if `options` has a removed option.
  */
 export function refuseRemovedOptions(owner: string, kind: keyof typeof REMOVED, options: unknown): void {
-  checkArgument(owner, '', options, () => {
-    const found = Object.entries(REMOVED[kind]).find(([path]) => readPath(options, path) !== undefined);
-    return found === undefined ? null : `the option "${found[0]}" was removed: ${found[1]}`;
-  });
+  checkArgument(owner, '', options, () => removedOptionProblem(kind, options));
+}
+
+/** The same check, for use inside an `OptionRule`. Returns null if `options` has no removed option. */
+export function removedOptionProblem(kind: keyof typeof REMOVED, options: unknown): string | null {
+  const found = Object.entries(REMOVED[kind]).find(([path]) => readPath(options, path) !== undefined);
+  return found === undefined ? null : `the option "${found[0]}" was removed: ${found[1]}`;
 }
 
 function readPath(options: unknown, path: string): unknown {

@@ -3,6 +3,7 @@ import { is, type OptionRules } from '../../core/kernel/index.ts';
 import { CANDIDATES_MAX, EVIDENCE_DEPTHS, REQUIRED_LABELS } from '../../core/protocol/runs/evidence-options.ts';
 import type { AgentOptions } from '../../features/fleet/engine/index.ts';
 import type { RunRequest } from '../../features/run/index.ts';
+import { runRequest } from '../repo/arguments.ts';
 import type { CodingRequest } from './contract.ts';
 import type { ProgressListener } from './progress.ts';
 
@@ -84,7 +85,7 @@ export const RULES: OptionRules<CodingAgentOptions> = {
   candidates: is.integer(1, CANDIDATES_MAX),
   require: is.oneOf(...REQUIRED_LABELS),
   evidence: is.oneOf(...EVIDENCE_DEPTHS),
-  request: is.object,
+  request: runRequest,
   gitEnvironment: is.function,
   download: is.function,
   onProgress: is.function,

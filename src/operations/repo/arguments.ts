@@ -7,12 +7,21 @@
  */
 import type { work } from '../../core/contracts/index.ts';
 import { checkArgument, is, type OptionRule } from '../../core/kernel/options.ts';
+import { removedOptionProblem } from '../../platform/removed-options.ts';
 import type { Runs } from './types.ts';
-import type { LandOptions, PublishOptions, ResumeOptions, StartOptions } from '../../features/run/types.ts';
+import type {
+  LandOptions,
+  PublishOptions,
+  ResumeLimits,
+  ResumeOptions,
+  RunRequest,
+  StartOptions,
+} from '../../features/run/types.ts';
 
 type Method = { [K in keyof Runs]: Runs[K] extends (...args: never[]) => unknown ? K : never }[keyof Runs];
 
 const text = is.string;
+const texts = is.listOf(text);
 const maybeText = is.optional(is.nullable(is.string));
 const run = is.rule('a run number or a ledger name, as a string', (value) => typeof value === 'string' && !value.includes('\0'));
 const count = is.number(-Infinity);
@@ -31,9 +40,9 @@ const person = is.optional(is.shape({ by: text }));
 const TASK = {
   title: is.required(text),
   text,
-  needs: is.listOf(text),
-  files: is.listOf(text),
-  capabilities: is.listOf(text),
+  needs: texts,
+  files: texts,
+  capabilities: texts,
   id: text,
 };
 const newTask = is.shape(TASK);
@@ -84,35 +93,9 @@ const job = is.shape<work.Job>({
   steps: is.required(is.listOf(step, 0, 256)),
   skip: upTo(4096),
 });
-const runRequest: OptionRule = (value, name) => {
-  const given = (value ?? {}) as {
-    readonly tasks?: unknown;
-    readonly jobs?: unknown;
-    readonly base?: unknown;
-    readonly images?: unknown;
-    readonly rerun?: unknown;
-    readonly sandbox?: unknown;
-    readonly forge?: unknown;
-    readonly failOn?: unknown;
-  };
-  return (
-    is.object(value, name) ??
-    is.optional(is.listOf(givenTask))(given.tasks, `${name}.tasks`) ??
-    is.optional(is.listOf(job, 0, 256))(given.jobs, `${name}.jobs`) ??
-    is.optional(is.listOf(is.path))(given.images, `${name}.images`) ??
-    base(given.base, `${name}.base`) ??
-    is.optional(is.boolean)(given.rerun, `${name}.rerun`) ??
-    is.optional(is.boolean)(given.sandbox, `${name}.sandbox`) ??
-    failOn(given.failOn, `${name}.failOn`) ??
-    is.optional(forge)(given.forge, `${name}.forge`)
-  );
-};
-const addOptions = is.optional(
-  is.shape({ by: text, wait: is.boolean, readAs: is.listOf(text), columns: is.object, statuses: is.object }),
-);
+const addOptions = is.optional(is.shape({ by: text, wait: is.boolean, readAs: texts, columns: is.object, statuses: is.object }));
 const agentChoice: OptionRule = (value, name) => {
   const { name: agent, spec, args, capabilities = [], description = '' } = (value ?? {}) as Record<string, unknown>;
-  const texts = is.listOf(text);
   const textError = text(agent, `${name}.name`) ?? text(spec, `${name}.spec`) ?? text(description, `${name}.description`);
   return is.object(value, name) ?? textError ?? texts(args, `${name}.args`) ?? texts(capabilities, `${name}.capabilities`);
 };
@@ -120,6 +103,63 @@ const agentChoice: OptionRule = (value, name) => {
 const costDayFrom = is.oneOf('environment', 'skein.yaml');
 const failOn = is.optional(is.oneOf('open', 'none'));
 const forge = is.oneOf('github', 'gitlab', 'gitea');
+const limit = is.nullable(amount);
+/** Checks names and types. Planning checks the values, and reports them as problems. */
+const requestShape = is.shape<RunRequest>({
+  tasks: is.listOf(givenTask),
+  jobs: is.listOf(job, 0, 256),
+  images: is.listOf(is.path),
+  base,
+  rerun: is.boolean,
+  sandbox: is.boolean,
+  failOn,
+  forge,
+  cwd: is.path,
+  tasksFile: is.nullable(text),
+  readAs: texts,
+  columns: is.object,
+  statuses: is.object,
+  directory: text,
+  messages: texts,
+  agents: is.listOf(is.object),
+  agentsDefined: texts,
+  checks: is.nullable(is.listOf(is.object)),
+  setup: is.nullable(text),
+  scopes: texts,
+  agentsMax: limit,
+  checksMax: limit,
+  attemptsMax: limit,
+  wallTimeMs: limit,
+  costMax: limit,
+  costDayMax: limit,
+  costDayFrom,
+  allowances: is.object,
+  machines: texts,
+  passEnv: texts,
+  allow: texts,
+  hold: texts,
+  quarantine: amount,
+  regenerate: is.object,
+  reviewer: is.object,
+  defaultReviewer: is.boolean,
+  routing: text,
+  senior: is.object,
+  reproduce: is.anything,
+  candidates: amount,
+  require: text,
+  evidence: text,
+  access: is.object,
+  commitMessage: text,
+  commitAsUser: is.boolean,
+  attachments: text,
+  questions: is.boolean,
+  waitForUsageLimit: is.boolean,
+  hasFileSettings: is.boolean,
+  goals: texts,
+  mutants: is.boolean,
+  packs: is.listOf(is.object),
+});
+export const runRequest: OptionRule = (value, name) => removedOptionProblem('runRequest', value) ?? requestShape(value, name);
 const listen = is.nullable(count);
 const startOptions = is.shape<StartOptions>({
   hooks: is.boolean,
@@ -129,7 +169,17 @@ const startOptions = is.shape<StartOptions>({
   record: is.boolean,
   listen,
 });
-const resumeOptions = is.shape<ResumeOptions>({ failOn, machines: is.listOf(text), listen, key: maybeText, by: text });
+const resumeLimits = is.shape<ResumeLimits>({
+  agentsMax: limit,
+  attemptsMax: limit,
+  wallTimeMs: limit,
+  costMax: limit,
+  costDayMax: limit,
+  costDayFrom,
+  allowances: is.object,
+  shownCostMax: amount,
+});
+const resumeOptions = is.shape<ResumeOptions>({ failOn, machines: texts, listen, key: maybeText, by: text });
 const RESOLVE = { resolve: is.boolean, costDayMax: micros, costDayFrom, onResolve: is.function };
 const publishOptions = is.optional(is.shape<PublishOptions>({ ...RESOLVE, forge, remote: text, base: text }));
 const landOptions = is.shape<LandOptions>({
@@ -162,11 +212,11 @@ const checkOptions = is.shape({
   maxCostUsd: is.number(0, 1_000_000),
   cwd: is.path,
   checks: is.listOf(line),
-  allow: is.listOf(text),
-  hold: is.listOf(text),
+  allow: texts,
+  hold: texts,
   require: text,
   evidence: text,
-  passEnv: is.listOf(text),
+  passEnv: texts,
   access: is.shape({ read: is.listOf(is.path), files: is.listOf(is.path), services: is.listOf(line) }),
   sandbox: is.boolean,
   signal: is.rule('an AbortSignal', (value) => value instanceof AbortSignal),
@@ -192,7 +242,7 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
   draft: { request: runRequest, options: draftOptions },
   check: { options: is.optional(checkOptions) },
   start: { prepared: is.object, options: is.optional(startOptions) },
-  resume: { run, limits: is.object, options: is.optional(resumeOptions) },
+  resume: { run, limits: resumeLimits, options: is.optional(resumeOptions) },
   metrics: { run },
   read: { run },
   verify: { run, options: is.optional(is.shape({ against: text, keys: text, since })) },
@@ -203,7 +253,7 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
   explain: { run, subject: text },
   deadLetters: { run },
   settleDeadLetter: { run, key: text, action: is.oneOf('retry', 'drop') },
-  evidence: { run, commits: is.listOf(text) },
+  evidence: { run, commits: texts },
   keepReport: { run, page: text },
   reportOf: { run },
   list: {},
@@ -247,9 +297,9 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
     ),
   },
   open: { run, task: text },
-  land: { run, tasks: is.listOf(text), options: is.optional(landOptions) },
+  land: { run, tasks: texts, options: is.optional(landOptions) },
   publish: { run, text: is.nullable(is.object), options: publishOptions },
-  publishTasks: { run, tasks: is.listOf(text), options: publishOptions },
+  publishTasks: { run, tasks: texts, options: publishOptions },
   drop: { run, options: is.shape({ force: is.boolean }) },
   prune: { options: pruneOptions },
   agents: { configured: is.optional(is.listOf(agentChoice)) },

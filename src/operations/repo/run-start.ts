@@ -19,6 +19,7 @@ import type { ReplySite } from '../../features/run/delivery/reply-to-task.ts';
 import type { Resolver } from '../../features/run/delivery/conflicts/request-resolution.ts';
 import type { ReviewSite } from '../../features/run/delivery/review-run.ts';
 import { loadStandings, withReputations } from '../../features/run/history/reputation/reputation.ts';
+import { reviewerVariableProblem } from '../../features/run/plan/removed-settings.ts';
 import { diskSpaceProblem } from '../../features/run/plan/disk-space.ts';
 import { storeImages } from '../../features/run/tasks/attached-images.ts';
 import { planId } from '../../features/run/plan/plan-id.ts';
@@ -177,6 +178,7 @@ export async function resumeRun(
   const problem =
     (await site.halts.refusal([`run/${run}`, ...(view.run.spec.scopes ?? [])])) ??
     (await storedSandboxProblem(site, view.run.spec)) ??
+    (view.run.spec.reviewer === undefined ? null : reviewerVariableProblem(process.env)) ??
     (await diskSpaceProblem(site.repository));
   if (problem !== null) return { ok: false, problem };
   const identity = view.run.spec.commitAsUser === true ? await checkUserIdentity(site.io, site.repository) : null;

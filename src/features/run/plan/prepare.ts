@@ -44,6 +44,7 @@ import { planEvidence } from './plan-evidence.ts';
 import { firstRoutes, markCritical, planRouting, withSenior } from './plan-routing.ts';
 import { refuse } from '../../../platform/problem.ts';
 import { readRemainingTasks } from './remaining-tasks.ts';
+import { gitAttributeProblem, reviewerVariableProblem } from './removed-settings.ts';
 import { buildAgentCard, definitionHash } from '../history/reputation/card.ts';
 import { loadPlanningHistory } from '../history/run-memory.ts';
 import { readImages } from '../tasks/attached-images.ts';
@@ -94,6 +95,8 @@ export async function prepare(
   const reviewer = chooseReviewer(request, hasTasks ? agents.value : []);
   const reviewers = await resolveAgents(reviewer.choices, request, path);
   if (!reviewers.ok) return reviewers;
+  const removedVariable = reviewers.value.length === 0 ? null : reviewerVariableProblem(process.env);
+  if (removedVariable !== null) return { ok: false, problem: removedVariable };
 
   const template = request.commitMessage === undefined ? null : templateProblem(request.commitMessage);
   if (template !== null) {
@@ -125,6 +128,8 @@ export async function prepare(
   if (!routing.ok) return routing;
 
   const tree = await readTree(io, opened.top, opened.head);
+  const removedAttribute = await gitAttributeProblem(tree);
+  if (removedAttribute !== null) return { ok: false, problem: removedAttribute };
   const placed = checkTaskDirectories(tasks.value.list, runDirectories.value, tree.treeFiles);
   if (!placed.ok) return placed;
 
