@@ -104,7 +104,7 @@ const costDayFrom = is.oneOf('environment', 'skein.yaml');
 const failOn = is.optional(is.oneOf('open', 'none'));
 const forge = is.oneOf('github', 'gitlab', 'gitea');
 const limit = is.nullable(amount);
-/** Checks names and types. Planning checks the values, and reports them as problems. */
+/** Checks names and types. Planning checks the values, and all of what is `is.anything` here, and reports them as problems. */
 const requestShape = is.shape<RunRequest>({
   tasks: is.listOf(givenTask),
   jobs: is.listOf(job, 0, 256),
@@ -138,16 +138,16 @@ const requestShape = is.shape<RunRequest>({
   passEnv: texts,
   allow: texts,
   hold: texts,
-  quarantine: amount,
+  quarantine: is.anything,
   regenerate: is.object,
   reviewer: is.object,
   defaultReviewer: is.boolean,
   routing: text,
   senior: is.object,
   reproduce: is.anything,
-  candidates: amount,
-  require: text,
-  evidence: text,
+  candidates: is.anything,
+  require: is.anything,
+  evidence: is.anything,
   access: is.object,
   commitMessage: text,
   commitAsUser: is.boolean,
