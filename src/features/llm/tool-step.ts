@@ -6,7 +6,7 @@ import type { AgentContext, Step, StepOptions } from '../fleet/engine/definition
 import { runServices } from '../fleet/engine/execution/context-services.ts';
 import { isFinal } from '../fleet/engine/failures.ts';
 import { parseToolValue } from '../fleet/engine/streams/model-messages.ts';
-import { NonRetryableError } from '../fleet/engine/open.ts';
+import { NonRetryableError } from '../fleet/engine/definition/agent.ts';
 import { failRunningStep, noteStepInput } from '../fleet/engine/operations/step-runner.ts';
 import { decodeValue, encodeValue, toStorable } from '../fleet/engine/storage/values.ts';
 import { failedCall, restoreFailure } from './call-failures.ts';

@@ -12,7 +12,7 @@
 import { describeValue, NonDeterminismError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { runServices } from '../engine/execution/context-services.ts';
-import { NonRetryableError } from '../engine/open.ts';
+import { NonRetryableError } from '../engine/definition/agent.ts';
 import type { AgentContext } from '../engine/index.ts';
 import {
   checkResult,

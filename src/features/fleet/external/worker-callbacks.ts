@@ -3,7 +3,7 @@
  * request, and waits for its result with another.
  */
 import { describeValue, errorMessage } from '../../../core/kernel/index.ts';
-import { NonRetryableError } from '../engine/open.ts';
+import { NonRetryableError } from '../engine/definition/agent.ts';
 import type { AgentContext } from '../engine/index.ts';
 import { type Line, pickFields } from './worker-line.ts';
 
