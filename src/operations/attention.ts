@@ -142,24 +142,26 @@ export function flowAttention({ name, status }: FlowSnapshot): readonly Attentio
       return [{ kind: 'budget', subject, what: `${who} is paused: budget exhausted${until}`, next }];
     },
   );
-  const stalls = status.agents.flatMap(({ name: agent, breaker, waiting, awaitingBudget = 0, overrun = 0, budget }): Attention[] => {
-    const found: Attention[] = [];
-    if (breaker !== undefined && waiting > 0) {
-      const what = `the circuit breaker of ${agent} is open since ${new Date(breaker.since).toISOString()}, with ${plural(waiting, 'message')} waiting: ${breaker.error}`;
-      found.push({ kind: 'breaker', subject, what, next: 'fix the cause; the first success closes it' });
-    }
-    if (overrun > 0) {
-      const what = `${plural(overrun, 'message')} of ${agent} cannot retry a step, because its earlier attempt is still running`;
-      found.push({ kind: 'overrun', subject, what, next: "pass the step's signal to its work, or raise its timeoutMs" });
-    }
-    // Messages that wait for budget may proceed once a running step releases its reservation (`reserved`). So they are stuck only
-    // if there is none. An exhausted budget was already reported above.
-    const isStuck = [budget, status.budget].every((one) => one?.exhausted !== true && one?.reserved === undefined);
-    if (awaitingBudget > 0 && isStuck) {
-      const what = `${plural(awaitingBudget, 'message')} of ${agent} would reserve more than the budget has left`;
-      found.push({ kind: 'budget', subject, what, next: 'raise the budget and restart the fleet' });
-    }
-    return found;
-  });
+  const stalls = status.agents.flatMap(
+    ({ name: agent, breaker, waiting, awaitingBudget = 0, overrun = 0, budget }): Attention[] => {
+      const found: Attention[] = [];
+      if (breaker !== undefined && waiting > 0) {
+        const what = `the circuit breaker of ${agent} is open since ${new Date(breaker.since).toISOString()}, with ${plural(waiting, 'message')} waiting: ${breaker.error}`;
+        found.push({ kind: 'breaker', subject, what, next: 'fix the cause; the first success closes it' });
+      }
+      if (overrun > 0) {
+        const what = `${plural(overrun, 'message')} of ${agent} cannot retry a step, because its earlier attempt is still running`;
+        found.push({ kind: 'overrun', subject, what, next: "pass the step's signal to its work, or raise its timeoutMs" });
+      }
+      // Messages that wait for budget may proceed once a running step releases its reservation (`reserved`). So they are stuck only
+      // if there is none. An exhausted budget was already reported above.
+      const isStuck = [budget, status.budget].every((one) => one?.exhausted !== true && one?.reserved === undefined);
+      if (awaitingBudget > 0 && isStuck) {
+        const what = `${plural(awaitingBudget, 'message')} of ${agent} would reserve more than the budget has left`;
+        found.push({ kind: 'budget', subject, what, next: 'raise the budget and restart the fleet' });
+      }
+      return found;
+    },
+  );
   return [...approvals, ...budgets, ...stalls];
 }

@@ -34,7 +34,11 @@ function mergeAgent(parts: readonly AgentStatus[]): AgentStatus {
   const awaitingBudget = sum(parts, (part) => part.awaitingBudget ?? 0);
   const overrun = sum(parts, (part) => part.overrun ?? 0);
   const [breaker] = parts.flatMap((part) => part.breaker ?? []).toSorted((a, b) => a.since - b.since);
-  const stalls = { ...(awaitingBudget === 0 ? {} : { awaitingBudget }), ...(overrun === 0 ? {} : { overrun }), ...(breaker === undefined ? {} : { breaker }) };
+  const stalls = {
+    ...(awaitingBudget === 0 ? {} : { awaitingBudget }),
+    ...(overrun === 0 ? {} : { overrun }),
+    ...(breaker === undefined ? {} : { breaker }),
+  };
   return { ...parts[0]!, ...sums, ...stalls, ...latencies(parts), release: mergeRelease(parts), budget: mergeBudget(parts) };
 }
 

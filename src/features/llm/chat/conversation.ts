@@ -122,7 +122,9 @@ export class Conversation {
       ...identity,
       ...(unfinished.length > 0 && { unfinished }),
     };
-    return (await this.fleet.send(this.#contract, data, { id: name, attributes: { chat: this.key, digest, ...identity } })).id;
+    // The id is a digest of the question, so an earlier message with it is the same turn.
+    const options = { id: name, onConflict: 'first', attributes: { chat: this.key, digest, ...identity } };
+    return (await this.fleet.send(this.#contract, data, options)).id;
   }
 
   /** Passes the page's result to a client tool's call. Only the first result for a signal counts. */

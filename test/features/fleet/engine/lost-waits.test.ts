@@ -126,7 +126,11 @@ const timeouts = {
 
 /** Each runs a handler and sends it signals, each after a number of days. */
 async function play(handler, signals, { options = {}, isCrashing = false, before = null } = {}) {
-  const definition = fleet({ name: 'test', agents: [agent('work', { offers: [Job], ...options }, handler)], keepResultsMs: Infinity });
+  const definition = fleet({
+    name: 'test',
+    agents: [agent('work', { offers: [Job], ...options }, handler)],
+    keepResultsMs: Infinity,
+  });
   const [{ value }] = await simulateFleet(definition, { faults: false }, async (app) => {
     await before?.(app);
     const { id } = await app.send(Job, {});

@@ -88,16 +88,20 @@ async function interrupted(forAll, charging, how) {
 }
 
 describe.each(INTERRUPTIONS)('after %s', (how) => {
-  it.each(['a key', 'their own names'])('the branches of Promise.all get their own results if the steps have %s', async (name) => {
-    expect(await interrupted(mapped, charges[name], how)).toEqual(RECEIPTS);
-  });
+  it.each(['a key', 'their own names'])(
+    'the branches of Promise.all get their own results if the steps have %s',
+    async (name) => {
+      expect(await interrupted(mapped, charges[name], how)).toEqual(RECEIPTS);
+    },
+  );
 
   it('the tasks of a limiter get their own results if the steps have a key', async () => {
     expect(await interrupted(limited, charges['a key'], how)).toEqual(RECEIPTS);
   });
 
   it('the items of ctx.map get their own results', async () => {
-    const items = (io, each, ctx) => ctx.map(range(3), { key: String, concurrency: 2 }, async (n, item) => (await io(n), each(n, item)));
+    const items = (io, each, ctx) =>
+      ctx.map(range(3), { key: String, concurrency: 2 }, async (n, item) => (await io(n), each(n, item)));
     expect(await interrupted(items, charges['one name'], how)).toEqual(RECEIPTS);
   });
 

@@ -176,12 +176,19 @@ describe('a call that was stored before a deploy', () => {
   it.each([
     ['call', undefined],
     ['callAll', callAll],
+    ['start', async (ctx, Quote, data) => ctx.result((await ctx.start(Quote, data)).id)],
   ])('has the result of a %s parsed with the new contract', async (_, call) => {
     const withTax = z.object({ usd: z.number(), tax: z.number().default(0) });
     expect(await deploy({}, { result: withTax }, { call })).toEqual({ usd: 4, tax: 0 });
     expect(await deploy({}, { result: z.object({ amount: z.number() }) }, { call })).toMatch(
       /stored result .* violates .*\/amount/,
     );
+  });
+
+  it('has the same data despite a random default if it is a signal', async () => {
+    const Note = defineContract('note', z.object({ id: z.string().default(() => crypto.randomUUID()) }));
+    const handler = async (_, ctx) => (await ctx.sendSignal('nobody', Note, {}), await ctx.sleep(1), 'sent');
+    expect(await simulate(handler)).toBe('sent');
   });
 
   it('has the same data despite a random default if it goes to another fleet', async () => {

@@ -78,8 +78,8 @@ export interface FlowInternals {
    */
   readonly isHeld?: (() => boolean) | undefined;
   /**
-   * Runs the handler of a message that is suspected of having crashed the process. Only one such handler runs in the process at a
-   * time.
+   * Runs the handler of a message that is suspected of having crashed the process. Only one partition of the process runs such
+   * handlers at a time.
    */
   readonly isolate?: (<T>(run: () => Promise<T>) => Promise<T>) | undefined;
   /** In a cluster: the steps that run on this node. */
@@ -117,7 +117,6 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
   lintHandlers(options.agents, options.errors ?? []);
 
   const allContracts = [...plan.inputs, ...plan.outputs, ...plan.agents.flatMap((one) => [...one.inputs, ...one.outputs])];
-  warnOfTtlMax(allContracts);
   const replayRules = {
     isStrict: options.strictReplay !== false,
     errorClasses: options.errors ?? [],
@@ -257,16 +256,6 @@ function planAgents({ fleet, agents, systemOutputs = [] }: FlowDefinition & Flow
   // The handler is empty, because it only serves to pass the policy gate. Once it has been allowed to run for an output, the
   // actor publishes that output.
   return [...planned, agent(OUTPUT_AGENT, { inputs: [], concurrency: OUTPUT_CONCURRENCY }, () => {})];
-}
-
-const warnedOfTtlMax = new Set<string>();
-
-function warnOfTtlMax(all: readonly Contract[]): void {
-  for (const { type, hasTtlMax } of all) {
-    if (hasTtlMax !== true || warnedOfTtlMax.has(type)) continue;
-    warnedOfTtlMax.add(type);
-    process.emitWarning(`the ttlMax of ${type} does not expire a queued message: pass ttl to send or emit`, 'SkeinWarning');
-  }
 }
 
 /** Without `onEvent`, the actor writes only the events that report lost work. Each distinct one becomes a process warning. */

@@ -88,7 +88,7 @@ interface Hooks extends Pick<FlowServices, 'holds' | 'findRecipient' | 'readThre
   readonly isHeld?: (() => boolean) | undefined;
   /**
    * In a cluster: runs a handler whose message is suspected of crashing the process. It holds a node-wide lock, so that only one
-   * suspect runs at a time and a crash can be attributed.
+   * partition runs suspects at a time and a crash can be attributed.
    */
   readonly isolate?: (<T>(run: () => Promise<T>) => Promise<T>) | undefined;
 }
@@ -161,6 +161,7 @@ export class FlowActivities {
       hasBudget:
         (hooks.budget ?? plan.budget ?? plan.perKey?.budget ?? plan.maxCostUsd) !== undefined && !isSystemAgent(plan.name),
       confirmReservation: hooks.confirmReservation?.bind(null, plan),
+      hasOpenWork: (id) => askFlow(port, { ask: 'has-open-work', id }),
       reservationOf: (id) => askFlow(port, { ask: 'reservation', key: `${plan.name}/${id}` }),
       // Only the port of a simulation has no `traceSource`, and only a fleet has an agent that offers `TOOL_TYPE`.
       isSimulated: port.traceSource === undefined,
@@ -276,11 +277,13 @@ export class FlowActivities {
       if (earlier !== undefined) earlier.isNewest = false;
       this.#newest.set(key, thisRun);
 
+      const progress = payload.isSuspect === true ? Promise.withResolvers<void>() : undefined;
       const link: StepLink = {
         request: async (request, chars) => {
           const report = { key, run: payload.run!, ...request };
           await this.#send(trace?.packed === undefined ? report : { ...report, trace: trace.packed }, chars);
           if (this.#loadCount !== loads) throw new Error('the host has reloaded since the handler started');
+          if (request.do === 'store') progress?.resolve();
         },
         isHeld: () => this.#loadCount === loads && this.#isHeld?.() !== false,
         defer: (callback) => this.#port.defer(callback),
@@ -319,9 +322,9 @@ export class FlowActivities {
         const { running } = await this.#isolate(async () => {
           io.signal.throwIfAborted();
           const started = start();
-          // Release the lock when the handler is aborted, even if it ignores the signal and keeps running, because other
-          // partitions wait for the lock.
-          await Promise.race([started.catch(() => {}), once(io.signal, 'abort')]);
+          // Other partitions wait for the lock. Release it at the first stored step, which clears the suspect, and when the
+          // handler is aborted, even if it ignores the signal and keeps running.
+          await Promise.race([started.catch(() => {}), once(io.signal, 'abort'), progress?.promise]);
           return { running: started };
         });
         return await running;

@@ -100,7 +100,9 @@ export class BranchGuard {
 
     // The protocol of workers promises matching by name. A handler may continue what it has stored, unless it then had an order.
     started.isUncertain = this.#execution.isRelayed || (started.wasStarted && !this.#hasOrderedNamesake(logged!));
-    return started.isUncertain || this.#refuse(started, 'in code whose parallel branch is unknown, as under a concurrency limiter');
+    return (
+      started.isUncertain || this.#refuse(started, 'in code whose parallel branch is unknown, as under a concurrency limiter')
+    );
   }
 
   /** Branches that one event has woken together keep their order, so they may share a name. */

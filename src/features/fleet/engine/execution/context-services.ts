@@ -37,6 +37,8 @@ export interface RunServices {
   readonly meter: Meter | undefined;
   /** Set for a chat that runs in a host. `flush` stores what the run has written. */
   readonly threads: { readonly read: ReadThreads; flush(): Promise<void> | null } | undefined;
+  /** Set in a host: whether this input, or a message that it has caused, is unfinished. */
+  readonly hasOpenWork: ((inputId: string) => Promise<boolean>) | undefined;
   /** The items of `ctx.map`, by their contexts. */
   items?: WeakMap<object, MapItem>;
   /**

@@ -33,7 +33,13 @@ export class ResultDelivery {
   #extensions = 0;
   #lastExtension: Promise<void> | undefined;
 
-  constructor(run: Execution, options: ExecutionOptions, timers: HoldBackTimers, signals: SignalWaits, awaited: Set<StartedOperation>) {
+  constructor(
+    run: Execution,
+    options: ExecutionOptions,
+    timers: HoldBackTimers,
+    signals: SignalWaits,
+    awaited: Set<StartedOperation>,
+  ) {
     this.#run = run;
     this.#options = options;
     this.#timers = timers;

@@ -114,7 +114,8 @@ export class Execution {
   readonly #results: ResultDelivery;
   #unawaited: UnawaitedWork | undefined;
   /** The promises that were rejected before anything had subscribed to them. */
-  #unusedFailures: { readonly promise: Promise<unknown>; readonly error: unknown; readonly entry?: EndedEntry | undefined }[] = [];
+  #unusedFailures: { readonly promise: Promise<unknown>; readonly error: unknown; readonly entry?: EndedEntry | undefined }[] =
+    [];
   /** The new operations of a turn that has delivered a failure. They begin when that turn ends. */
   #afterFailure: StartedOperation[] | null = null;
   /** The operations that have not ended. */
@@ -279,7 +280,13 @@ export class Execution {
   }
 
   /** Starts the handler's next operation, and returns the promise that the handler awaits. `begin` performs it, unless the log has it. */
-  start(kind: OperationKind, name: string, begin: BeginOperation, decode: DecodeEnding, options: StartOptions = {}): Promise<unknown> {
+  start(
+    kind: OperationKind,
+    name: string,
+    begin: BeginOperation,
+    decode: DecodeEnding,
+    options: StartOptions = {},
+  ): Promise<unknown> {
     const { subject, position, identity } = options;
     const owner = this.items.current;
     const { branch = owner === undefined ? currentBranch() : null } = options;
@@ -675,7 +682,8 @@ export class Execution {
       this.begin(started);
     }
 
-    if (this.#options.canSuspend && this.#busyCount + this.#pendingRequests + this.#watchedFailures === 0) this.#suspendIfWaiting();
+    if (this.#options.canSuspend && this.#busyCount + this.#pendingRequests + this.#watchedFailures === 0)
+      this.#suspendIfWaiting();
   };
 
   #suspendIfWaiting(): void {

@@ -16,7 +16,8 @@ export function checkNamesakes(execution: Execution, started: StartedOperation, 
   if (started.kind === 'sleep') return true;
   const key = namesakeKey(started);
   const wasAmbiguous = started.wasStarted && execution.log.ambiguous.has(key);
-  const isNamesake = (other: StartedOperation): boolean => other !== started && other.state === 'open' && namesakeKey(other) === key;
+  const isNamesake = (other: StartedOperation): boolean =>
+    other !== started && other.state === 'open' && namesakeKey(other) === key;
   // Waits for one signal are interchangeable, until one has a stored result.
   const isConflict = (other: StartedOperation): boolean =>
     other.isStored || started.isStored || (started.kind !== 'signal' && other.isUncertain === true);

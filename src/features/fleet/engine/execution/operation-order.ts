@@ -97,7 +97,8 @@ export class OperationOrder {
    * operation without effects, and identifies what it reads.
    */
   place(kind: OperationKind, name: string, indexes: string | null, tag?: string, readHash?: string): Operation {
-    const isSame = (logged: LoggedOperation | undefined): logged is LoggedOperation => logged?.kind === kind && logged.name === name;
+    const isSame = (logged: LoggedOperation | undefined): logged is LoggedOperation =>
+      logged?.kind === kind && logged.name === name;
     if (this.isAnywhere && this.unordered === undefined) {
       // The label keeps other operations from taking this position, in whichever order they start.
       return { at: this.#findUnclaimed(isSame) ?? this.#firstFreePosition(), kind, name, branch: indexes || '+0' };
@@ -151,7 +152,8 @@ export class OperationOrder {
   /** Whether an earlier run has stored an operation that now has a tag without one, as before its code had a `key`. */
   #isStoredUntagged(isSame: (logged: LoggedOperation | undefined) => logged is LoggedOperation, tag: string): boolean {
     const untagged = this.#findUnclaimed((logged) => isSame(logged) && logged.tag === undefined);
-    if (untagged === undefined || this.#findUnclaimed((logged) => isSame(logged) && logged.tag === tag) !== undefined) return false;
+    if (untagged === undefined || this.#findUnclaimed((logged) => isSame(logged) && logged.tag === tag) !== undefined)
+      return false;
     // Otherwise it follows a tagged one, and belongs to that one's branch.
     return [...this.#log.operations.values()].find(isSame)?.tag === undefined;
   }

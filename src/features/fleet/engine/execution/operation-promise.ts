@@ -113,7 +113,9 @@ export class PromiseUses {
   #endsOnlyIn(test: (subscription: Subscription) => boolean): boolean {
     const active = this.#active;
     if (this.#awaits > 0 || active.length === 0) return false;
-    return active.every((subscription) => (subscription.next === undefined ? test(subscription) : subscription.next.#endsOnlyIn(test)));
+    return active.every((subscription) =>
+      subscription.next === undefined ? test(subscription) : subscription.next.#endsOnlyIn(test),
+    );
   }
 
   #noteUse(): void {

@@ -254,6 +254,7 @@ class HandlerRun implements SuspendedRun {
     const cancelled = isReplayOnly ? new AbortController() : null;
     const services: RunServices = {
       execution: this.#execution,
+      hasOpenWork: flow?.hasOpenWork,
       meter: this.#plan.isMetered === true ? this.#meter() : undefined,
       threads:
         flow !== undefined && hasThreads(this.#plan)

@@ -66,6 +66,8 @@ export interface FlowServices {
   readonly hasBudget: boolean;
   /** The amount of budget that a running step of this message has reserved. */
   readonly reservationOf: (messageId: string) => Promise<Reservation | null>;
+  /** Whether this input, or a message that it has caused, is unfinished. */
+  readonly hasOpenWork: (inputId: string) => Promise<boolean>;
   /** Whether the call with this id, inside a running step, has got its reservation. */
   readonly describeReservation: (id: string) => Promise<ReservationState>;
   /** In a cluster: reads the reservations of all nodes afresh, and resolves with whether they fit into the budgets. */

@@ -66,8 +66,8 @@ export class CausedWork {
    */
   next(verb: 'emit' | 'call' | 'start', contract: WorkContract, list: readonly Json[]): string[] {
     const place = this.#currentPlace();
-    const { domain, name, user, orderingKey, idempotency } = contract.carries ?? contract;
-    const fields = [user ?? null, orderingKey, idempotency === 'id' ? null : idempotency];
+    const { domain, name, user, orderingKey, idempotencyField } = contract.carries ?? contract;
+    const fields = [user ?? null, orderingKey, idempotencyField];
     return list.map((sent) => {
       const data = contract.carries === undefined ? sent : getField(sent, 'data');
       const values = fields.map((field) => (field === null ? null : (getField(data, field) ?? null)));

@@ -51,57 +51,57 @@ export function startMap(
   const parent = items.current;
   const digest = sha256Hex(JSON.stringify(keys)).slice(0, 16);
 
-    const marker = execution.start(
-      'map',
-      '',
-      async (operation) => void execution.send({ do: 'store', ...operation, value: [items.countMap(operation), digest] }),
-      ({ value }) => value,
-      { branch: null },
-    );
-    const mapPath = pathOfMap(execution.created.at(-1)!);
+  const marker = execution.start(
+    'map',
+    '',
+    async (operation) => void execution.send({ do: 'store', ...operation, value: [items.countMap(operation), digest] }),
+    ({ value }) => value,
+    { branch: null },
+  );
+  const mapPath = pathOfMap(execution.created.at(-1)!);
 
-    const results = observe(marker, async (stored) => {
-      const [number, storedDigest] = stored as [number, string];
-      const entries = keys.map((key, index) => ({ index, key, path: itemPath(mapPath, key) }));
-      const { queue, resumed } = planOrder(execution, entries, items.storedItems(mapPath), storedDigest === digest);
+  const results = observe(marker, async (stored) => {
+    const [number, storedDigest] = stored as [number, string];
+    const entries = keys.map((key, index) => ({ index, key, path: itemPath(mapPath, key) }));
+    const { queue, resumed } = planOrder(execution, entries, items.storedItems(mapPath), storedDigest === digest);
 
-      const start = (index: number, item: MapItem): unknown => {
-        execution.guard.noteCaller();
-        return run(values[index], item);
-      };
-      const collected = Array.from<unknown>({ length: values.length });
-      const failures: ItemFailure[] = [];
-      let next = 0;
-      const work = async (): Promise<void> => {
-        while (next < (failures.length === 0 ? queue.length : resumed)) {
-          const { index, key, path } = queue[next++]!;
-          const item = items.create(parent, number, key, path);
-          items.countOpen(item, 0);
-          try {
-            collected[index] = await runInItem(item, () => skeinPartRoot(() => start(index, item)));
-          } catch (error) {
-            failures.push({ index, error, operations: item.failures });
-          }
-          item.isRunning = false;
-          items.countOpen(item, 0);
-          execution.review();
+    const start = (index: number, item: MapItem): unknown => {
+      execution.guard.noteCaller();
+      return run(values[index], item);
+    };
+    const collected = Array.from<unknown>({ length: values.length });
+    const failures: ItemFailure[] = [];
+    let next = 0;
+    const work = async (): Promise<void> => {
+      while (next < (failures.length === 0 ? queue.length : resumed)) {
+        const { index, key, path } = queue[next++]!;
+        const item = items.create(parent, number, key, path);
+        items.countOpen(item, 0);
+        try {
+          collected[index] = await runInItem(item, () => skeinPartRoot(() => start(index, item)));
+        } catch (error) {
+          failures.push({ index, error, operations: item.failures });
         }
-      };
+        item.isRunning = false;
+        items.countOpen(item, 0);
+        execution.review();
+      }
+    };
 
-      if (parent !== undefined) items.countOpen(parent, 1);
-      await Promise.all(Array.from({ length: Math.min(concurrency, queue.length) }, work));
-      if (parent !== undefined) items.countOpen(parent, -1);
-      if (failures.length === 0) return collected;
+    if (parent !== undefined) items.countOpen(parent, 1);
+    await Promise.all(Array.from({ length: Math.min(concurrency, queue.length) }, work));
+    if (parent !== undefined) items.countOpen(parent, -1);
+    if (failures.length === 0) return collected;
 
-      failures.sort((a, b) => a.index - b.index);
-      execution.adoptFailures(
-        parent,
-        failures.flatMap(({ operations }) => operations),
-      );
-      throw failures[0]!.error;
-    });
+    failures.sort((a, b) => a.index - b.index);
+    execution.adoptFailures(
+      parent,
+      failures.flatMap(({ operations }) => operations),
+    );
+    throw failures[0]!.error;
+  });
 
-    return guardMethod(execution, results as Promise<unknown[]>);
+  return guardMethod(execution, results as Promise<unknown[]>);
 }
 
 function readKeys(values: readonly unknown[], getKey: MapOptions<unknown>['key']): string[] {

@@ -8,9 +8,10 @@ import { signalSender } from '../client/chosen-ids.ts';
 import { CALLBACK_PREFIX, type Ending, type MessageRequest, namedUser } from '../core/index.ts';
 import type { BeginOperation } from '../execution/execution-types.ts';
 import type { Execution } from '../execution/execution.ts';
-import { asFinal, errorFrom } from '../failures.ts';
+import { callFailure, withGivenData } from '../execution/replay-check.ts';
+import { asFinal } from '../failures.ts';
 import { aName, type Operations } from './operations.ts';
-import { acceptPayload, loadPayload, staysInline, storePayload } from '../storage/payloads.ts';
+import { acceptPayload, loadPayload, parseStoredResult, staysInline, storePayload } from '../storage/payloads.ts';
 import type { RunEnvironment } from '../execution/run-environment.ts';
 import { aMessageId, deriveMessageId } from '../client/send-options.ts';
 import { encodeValue } from '../storage/values.ts';
@@ -48,7 +49,8 @@ export class MessageOperations {
     const stem = (scope?: string): string => deriveMessageId(to, 0, scope).slice(0, -2);
     const target = { ...(isId(to) && { id: to }), stem: stem(), ...(user !== undefined && { userStem: stem(user) }) };
 
-    return this.#start(`signal ${name}`, { to, value }, () => {
+    const subject = contract === null ? { to, value } : withGivenData({ to, value }, { to, value: data });
+    return this.#start(`signal ${name}`, subject, () => {
       const { flow, blobs } = this.#environment();
       const barred = flow?.findBarred(name, value) ?? [];
       const request = ([stored, id]: readonly [Json, string | null | undefined]): MessageRequest => ({
@@ -73,16 +75,22 @@ export class MessageOperations {
   }
 
   result(id: Id): Promise<unknown> {
-    return this.#start(`result ${this.#childType('result', id)}`, id, () => ({ is: 'result', id }));
+    const contract = this.#childContract('result', id);
+    return this.#start(
+      `result ${contract.type}`,
+      id,
+      () => ({ is: 'result', id }),
+      (value) => parseStoredResult(contract, value),
+    );
   }
 
   cancel(id: Id): Promise<unknown> {
-    const name = `cancel ${this.#childType('cancel', id)}`;
+    const name = `cancel ${this.#childContract('cancel', id).type}`;
     return this.#start(name, id, () => ({ is: 'cancel', target: { id } }));
   }
 
-  /** The contract type of a message that the handler has started. Throws for any other id. */
-  #childType(owner: string, id: Id): string {
+  /** The contract of a message that the handler has started. Throws for any other id. */
+  #childContract(owner: string, id: Id): Contract {
     this.#operations.steps.checkCaller(owner);
     checkArgument(owner, 'id', id, aMessageId);
     return this.#operations.children.get(id) ?? refuse(`${owner}: ${id} is not an id that ctx.start returned to this message`);
@@ -92,6 +100,7 @@ export class MessageOperations {
     name: string,
     subject: unknown,
     build: () => MessageRequest | Promise<MessageRequest | Required<Pick<Ending, 'error'>>>,
+    parse: (value: Json) => unknown = (value) => value,
   ): Promise<unknown> {
     const execution = this.#execution;
     const begin: BeginOperation = async (operation) => {
@@ -108,9 +117,12 @@ export class MessageOperations {
       void execution.send({ do: 'address', ...operation, request }, JSON.stringify(request).length);
     };
 
-    const decode = ({ value = null, error }: Ending): Json | Promise<Json> => {
-      if (error !== undefined) throw errorFrom(error);
-      return referencedBlob(value) === null ? value : loadPayload(this.#environment().blobs, value, `the ${name}`);
+    const decode = (ending: Ending): unknown => {
+      const { value = null, error } = ending;
+      if (error !== undefined) throw callFailure(execution, ending);
+      return referencedBlob(value) === null
+        ? parse(value)
+        : loadPayload(this.#environment().blobs, value, `the ${name}`).then(parse);
     };
 
     return execution.start('call', name, begin, decode, { subject });

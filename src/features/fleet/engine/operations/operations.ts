@@ -112,8 +112,8 @@ export interface AddressedContract extends Contract {
 
 export class Operations {
   readonly steps: StepRunner;
-  /** The contract type of each message that `start` has returned, by id. */
-  readonly children: Map<string, string> = new Map();
+  /** The contract of each message that `start` has returned, by id. */
+  readonly children: Map<string, Contract> = new Map();
   readonly #options: Omit<StepRunnerOptions, 'sleep'>;
   readonly #causedWork: CausedWork | undefined;
   readonly #compensations: (() => Promise<unknown>)[] = [];
@@ -280,7 +280,7 @@ export class Operations {
     const decode = ({ value, error }: Ending): { readonly id: string } => {
       if (error !== undefined) throw errorFrom(error);
       const id = JSON.parse(value as string) as string;
-      this.children.set(id, type);
+      this.children.set(id, contract);
       return { id };
     };
 

@@ -208,7 +208,8 @@ export class StepRunner {
     if (retries.hasAgentPolicy || retriesInPlace) return this.#start(plan, branch, compensation);
     const single = { ...retries, policy: { ...retries.policy, triesMax: 1 } };
     return retryAsSeparateSteps(retries.policy, {
-      start: (earlierFailures, isLast) => this.#start({ ...plan, retries: single, earlierFailures, isRetriedSeparately: !isLast }),
+      start: (earlierFailures, isLast) =>
+        this.#start({ ...plan, retries: single, earlierFailures, isRetriedSeparately: !isLast }),
       backOff: (failures, error) => this.#options.sleep(pauseBeforeRetry(idempotencyKey, retries.policy, { failures }, error)!),
     });
   }
@@ -492,7 +493,10 @@ export class StepRunner {
     const restore = timeoutMs === undefined ? undefined : environment.extend(timeoutMs);
     const limitMs = timeoutMs ?? agent.timeoutMs;
     const deadline = environment.now() + limitMs;
-    const result = environment.retryOnStorageFailure(() => (trace === null ? scoped() : trace.step(name, scoped)), isStorageFailure);
+    const result = environment.retryOnStorageFailure(
+      () => (trace === null ? scoped() : trace.step(name, scoped)),
+      isStorageFailure,
+    );
     environment.flow?.runningSteps.add(idempotencyKey, { result, deadline, limitMs });
     if (restore === undefined) return result;
 

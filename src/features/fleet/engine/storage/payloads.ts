@@ -40,7 +40,7 @@ const INLINE_DEPTH_MAX = 56;
 const INLINE_KEYS_MAX = 1000;
 
 type Fields = Readonly<Record<string, Json>>;
-type ContractKeys = Pick<Contract, 'orderingKey' | 'idempotency' | 'user' | 'risk'>;
+type ContractKeys = Pick<Contract, 'orderingKey' | 'idempotencyField' | 'user' | 'risk'>;
 
 /** A value to store, with a phrase that names it in error messages. The fields that its contract uses as keys stay inline. */
 interface Payload {
@@ -143,10 +143,7 @@ function unreadableError(description: string, error: unknown): StorageError {
 }
 
 async function moveToBlob(blobs: Blobs, { value, what: description, contract }: Payload): Promise<Json> {
-  const keys = [contract?.orderingKey, contract?.idempotency].filter((key) => typeof key === 'string');
-  // A contract's `idempotency` defaults to `id`, which means the message id and not a field of the data. So a field called `id`
-  // has to stay inline only if it is the ordering key.
-  const fields = keys.filter((key) => key !== 'id' || contract?.orderingKey === 'id');
+  const fields = [contract?.orderingKey, contract?.idempotencyField].filter((key) => typeof key === 'string');
   if (contract?.user !== undefined) fields.push(contract.user);
   const { kept, moved } = isFields(value) ? split(value, fields, { left: KEPT_CHARS_MAX }) : { kept: {}, moved: value };
   if (!fits(kept, INLINE_CHARS_MAX)) {

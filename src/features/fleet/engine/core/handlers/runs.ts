@@ -7,7 +7,7 @@
  * - `queue.end` frees an item's concurrency slot and tells the agent's circuit breaker how the run went: `worked`, `failed`,
  * `halted`, or `unclear` if it says nothing about the agent's health.
  * - `editions` chooses between an agent's canary and its stable version.
- * - A *suspect* is an item that was running when the process crashed. It may have to run alone, so that a further crash can be
+ * - A *suspect* is an item that repeated crashes have interrupted. It may have to run alone, so that a further crash can be
  * blamed on it (see `suspects.ts`).
  * - A gather runs as a call of `MESH_AGENT`. The agents that it asks (the mesh members) spend from the caller's budget.
  * - Under `perKey` limits a run needs a *permit*, which comes with an *allowance* to spend (see `key-limits.ts`).
@@ -42,7 +42,7 @@ import {
 import { planRetry } from './retries.ts';
 import { type StateChange, stateOwner, States } from '../state.ts';
 import { EMITTED, errorInfo, type Failure, operationIdentity, type Report, type StoredError } from './steps.ts';
-import { countCrash, needsIsolation } from './suspects.ts';
+import { countCrash, isSuspect } from './suspects.ts';
 import { linkToUser, linkState, traceUser } from '../retention/user-index.ts';
 import { addToThread, applyWrite, discardStream } from '../reports/views.ts';
 import { inheritedOptions, type Workload } from '../workload.ts';
@@ -149,7 +149,7 @@ export class HandlerRuns {
     const { now } = context;
     const { lines, items, keyLimits } = this.#workload;
     this.accounting.admitWaiting(now, out);
-    const isIsolating = this.#startSuspect(context, out);
+    const isIsolating = !this.#workload.suspects.isEmpty && this.#resumeInterrupted(context, out);
     for (const queue of lines.values()) {
       const isPaused = this.budgets.isPaused(queue.agent.name, now, out);
       const { name, perKey, instances } = queue.agent;
@@ -236,7 +236,7 @@ export class HandlerRuns {
     if (record.spends !== undefined) payload.spends = record.spends;
     if (record.unreported !== undefined) payload.unreported = record.unreported;
     if (record.resultId !== undefined || record.caller !== undefined || record.origin !== undefined) payload.hasResult = true;
-    if (work.partition !== undefined && needsIsolation(item)) payload.isSuspect = true;
+    if (work.partition !== undefined && isSuspect(item)) payload.isSuspect = true;
 
     // Only a message with an ordering key can have a state.
     if (lane !== item.id && (this.states.isUsedBy(name) || queue.agent.isMetered === true)) {
@@ -387,6 +387,7 @@ export class HandlerRuns {
     // The host refuses a run before it starts, as during a halt.
     if (outcome.status === 'refused') work.deadlines.arm(item, out);
     else work.deadlines.clear(item, out);
+    if (outcome.status !== 'refused') work.emittedKeys.keep(item);
     this.accounting.endRun(item, context.now, out);
     this.#applyOutcome(item, outcome, context, out);
     this.accounting.reserveForCalls(item, out);
@@ -558,24 +559,17 @@ export class HandlerRuns {
     if (this.#workload.hasUsers || user !== undefined) linkState(owner, user, out);
   }
 
-  /**
-   * Starts the next suspect, if it may start. Returns whether all other handlers have to wait, because a suspect must run alone.
-   */
-  #startSuspect(context: Context, out: ColdEffects): boolean {
+  /** Returns whether all other handlers have to wait, because a suspect must run alone. */
+  #resumeInterrupted(context: Context, out: ColdEffects): boolean {
     const work = this.#workload;
     const { now } = context;
-    const item = work.suspects.next(
-      (one) => work.queueFor(one).pausedUntil(now) === 0 && !this.budgets.isPaused(one.record.agent, now, out),
-    );
-    if (item === null) return work.suspects.isRunningAlone;
-    // A suspect that must run alone waits until the other runs have ended. Gathers are exempt, because they wait for other
-    // handlers.
-    if (needsIsolation(item) && this.count > (work.lines.get(MESH_AGENT)?.running ?? 0)) return true;
-    if (work.queueFor(item).admit(item.key, now, false)) {
-      work.suspects.started(item);
-      this.start(item, context, out);
-    }
-    return work.suspects.isRunningAlone;
+    return work.suspects.resume({
+      // Gathers do not count, because they wait for other handlers.
+      isIdle: this.count === (work.lines.get(MESH_AGENT)?.running ?? 0),
+      mayStart: (item) => work.queueFor(item).pausedUntil(now) === 0 && !this.budgets.isPaused(item.record.agent, now, out),
+      admit: (item) => work.queueFor(item).admit(item.key, now, false),
+      start: (item) => this.start(item, context, out),
+    });
   }
 
   /** Backpressure: an agent starts nothing while the queue of a downstream agent is full. */
@@ -607,7 +601,7 @@ export class HandlerRuns {
     const isCrash = this.#lastEnd !== 'closed' && queue.agent.kind !== 'once' && queue.agent.name !== MESH_AGENT;
     const refusal = isCrash ? countCrash(item, this.#lastEnd === 'alone', queue.agent.retry.triesMax) : null;
     if (refusal === null) return this.#workload.requeue(item);
-    item.record.crashes = undefined;
+    this.#workload.suspects.convict(item);
     this.#handleFailure(item, refusal, true, context, out);
   }
 
@@ -780,7 +774,13 @@ export class HandlerRuns {
   }
 
   /** Handles a failed attempt of a step that is retried. Without retry options, it counts as a failure of the agent too. */
-  #handleStepFailure(item: Item, report: Extract<Report, { do: 'pause' }>, error: StoredError, now: Millis, out: ColdEffects): void {
+  #handleStepFailure(
+    item: Item,
+    report: Extract<Report, { do: 'pause' }>,
+    error: StoredError,
+    now: Millis,
+    out: ColdEffects,
+  ): void {
     const { record } = item;
     const { name: step, attempt, hasAgentPolicy } = report;
     this.#countFailure(record.agent, now, out);
