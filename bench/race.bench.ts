@@ -21,7 +21,7 @@ function awaitTimingAgent(before: (ctx: Pick<AgentContext, 'sleep' | 'race' | 'w
 
 const plain = awaitTimingAgent((ctx) => ctx.sleep(1));
 const raced = awaitTimingAgent((ctx) => ctx.race({ stop: ctx.waitForSignal('stop'), late: ctx.sleep(1) }));
-const inferred = awaitTimingAgent((ctx) => Promise.race([ctx.waitForSignal('stop'), ctx.sleep(1)]));
+const native = awaitTimingAgent((ctx) => Promise.race([ctx.waitForSignal('stop'), ctx.sleep(1)]));
 const mapped = agent('work', { offers: [Job], timeoutMs: Infinity }, async (count, ctx) => {
   const began = performance.now(); // skein-ignore
   const items = Array.from({ length: count }, (_, n) => n);
@@ -49,12 +49,12 @@ async function sample(...cases: readonly (readonly [Agent, number])[]): Promise<
 }
 
 export default async function raceBench(): Promise<readonly Measurement[]> {
-  const [without, withRace, withPromiseRace] = await sample([plain, AWAITS], [raced, AWAITS], [inferred, AWAITS / 20]);
+  const [without, withRace, withPromiseRace] = await sample([plain, AWAITS], [raced, AWAITS], [native, AWAITS]);
   const [short, long] = await sample([mapped, 2_500], [mapped, 5_000]);
   const baseline = { name: 'after a sleep', samples: without! };
   return [
     { name: 'An `await` after `ctx.race` on a signal', unit: 'µs', samples: withRace!, baseline, target: { ratio: 1.5 } },
-    { name: 'An `await` after `Promise.race` on a signal', unit: 'µs', samples: withPromiseRace!, baseline },
+    { name: 'An `await` after `Promise.race` on a signal', unit: 'µs', samples: withPromiseRace!, baseline, target: { ratio: 1.5 } },
     {
       name: '`ctx.map` of 5,000 steps',
       unit: 'ms',

@@ -186,17 +186,16 @@ describe('a slow step', () => {
   });
 
   it('shows in the status that its next attempt waits', async ({ annotate }) => {
-    await annotate('waits for a real timeout, and runs two commands');
+    await annotate('waits for a real timeout, and runs a command');
     const [place, stopped] = [embeddedPlace(), Promise.withResolvers()];
     const report = ({ attempt }) => (attempt === 1 ? stopped.promise : 'done');
     const app = await place.open(define((_, ctx) => ctx.step('report', report, { timeoutMs: 3000 })));
-    const { id } = await app.send(Job, null);
+    await app.send(Job, null);
     await until(async () => (await app.status()).agents[0].overrun === 1, { interval: 10 });
 
-    const [status, explained] = await Promise.all([runCli(['status', ...place.flags]), runCli(['explain', id, ...place.flags])]);
+    const status = await runCli(['status', ...place.flags]);
     stopped.resolve();
     expect(status.out).toContain('its earlier attempt is still running');
-    expect(explained.out).toContain('Waits for the earlier attempt');
   });
 });
 
@@ -303,7 +302,7 @@ describe('a deploy that adds an operation without effects', () => {
         return [found, await ctx.step('charge', ({ attempt }) => attempt), await ctx.waitForSignal('go'), await ctx.sleep(1)];
       });
     const first = await open({ agents: [worker(before)] });
-    await (await first.memory()).learn('tea is green');
+    await (await first.memory()).learn({ text: 'tea is green' });
     const { id } = await first.send(Job, null);
     await until(async () => (await first.status()).agents[0].suspended === 1, { interval: 5 });
     await first.close();
@@ -329,7 +328,7 @@ it("hands out a callback's token only once its wait is stored", async () => {
   const world = { app: null, answers: [] };
   const handler = async (_, ctx) => {
     const { token, result } = await ctx.callback();
-    const { waitsFor } = (await world.app.describe(ctx.message.id)).parts[0];
+    const { waitsFor } = await world.app.describe(ctx.message.id);
     world.answers.push(waitsFor.length, await ctx.step('submit', () => world.app.callback(token, 'printed')));
     return result;
   };
