@@ -20,7 +20,7 @@ export { aFleetName, agentAddress, partitionDirectory } from './names.ts';
 export { fleetServices } from './calls/handler-services.ts';
 export type { Caller } from './memory/context-methods.ts';
 export { ClockReport } from './schedules/schedules.ts';
-export { consume, type LoggedOutput } from './subscriptions.ts';
+export { consume, unsubscribe, type LoggedOutput } from './subscriptions.ts';
 export { compareUnderFaults, type Comparison, generateInputs, type SimulatedInput } from './testing/compare.ts';
 export { askPartition, readClusterApprovals, commandPartition } from './cluster/control/approvals.ts';
 export { ClusterHaltLog } from './cluster/control/halt-log.ts';

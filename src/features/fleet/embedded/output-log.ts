@@ -84,7 +84,7 @@ export class LocalOutputLog implements OutputLog {
     const { host } = await this.#flow;
     const through = Math.min(last - KEEP_OUTPUTS, (await askCursor(host, null)) ?? last);
     const request: ExpiryRequest = { do: 'expire', outputs: { through } };
-    await host.submit!(FLOW_ACTOR, [request]);
+    await host.submit!(FLOW_ACTOR, [{ ...request, key: '' }]);
   }
 
   /** Wakes the reads that are waiting for an output. */
