@@ -106,14 +106,16 @@ function createSender(
   return async ({ id, identity, position, traceparent = '', raw }, readAt) => {
     const key = `${name}/${id}`;
     const workId = deriveWorkId('record', definition.name, name, identity);
-    const options: SendOptions = { traceparent, workId, origin: positions.origin(raw.partition, raw.offset) };
+    const unmarked: SendOptions = { traceparent, workId };
+    const options: SendOptions = { ...unmarked, origin: positions.origin(raw.partition, raw.offset) };
     const reject = (
       error: unknown,
       why = mayStore ? errorMessage(error).toWellFormed() : describeWithoutData(source, error),
+      how = options,
     ): Promise<unknown> => {
       const copy = mayStore && (raw.value?.length ?? 0) <= KEPT_BYTES_MAX ? copyForRetry(source, raw, error) : {};
       const invalid = { type: contract.type, problem: `${label}, ${position} is invalid: ${why}`, text: '', ...copy };
-      return fleet.methods.send(InvalidRecord, invalid, { ...options, key: `invalid/${key}`, onConflict: 'first' });
+      return fleet.methods.send(InvalidRecord, invalid, { ...how, key: `invalid/${key}`, onConflict: 'first' });
     };
     let data: unknown;
     let accepted: unknown;
@@ -139,7 +141,8 @@ function createSender(
       const onConflict = fieldValue === undefined ? 'first' : 'throw';
       return fleet.methods.send(contract, data, { ...sendOptions, onConflict }).catch((error: unknown) => {
         if (getField(error, 'code') === 'idempotency-conflict') {
-          return reject(error, `an earlier message has the same ${field}, but different data`);
+          // The fleet may have marked the record as read, and would then ignore a second message with its origin.
+          return reject(error, `an earlier message has the same ${field}, but different data`, unmarked);
         }
         if (error instanceof CancelledError) return null; // an erasure has withdrawn it
         return error instanceof InvalidDataError ? reject(error) : Promise.reject(error);
