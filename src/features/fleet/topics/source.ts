@@ -108,14 +108,14 @@ function createSender(
     const workId = deriveWorkId('record', definition.name, name, identity);
     const unmarked: SendOptions = { traceparent, workId };
     const options: SendOptions = { ...unmarked, origin: positions.origin(raw.partition, raw.offset) };
-    const reject = (
-      error: unknown,
-      why = mayStore ? errorMessage(error).toWellFormed() : describeWithoutData(source, error),
-      how = options,
-    ): Promise<unknown> => {
-      const copy = mayStore && (raw.value?.length ?? 0) <= KEPT_BYTES_MAX ? copyForRetry(source, raw, error) : {};
+    const sendInvalid = (why: string, copy: object, how: SendOptions): Promise<unknown> => {
       const invalid = { type: contract.type, problem: `${label}, ${position} is invalid: ${why}`, text: '', ...copy };
       return fleet.methods.send(InvalidRecord, invalid, { ...how, key: `invalid/${key}`, onConflict: 'first' });
+    };
+    const reject = (error: unknown): Promise<unknown> => {
+      const why = mayStore ? errorMessage(error).toWellFormed() : describeWithoutData(source, error);
+      const copy = mayStore && (raw.value?.length ?? 0) <= KEPT_BYTES_MAX ? copyForRetry(source, raw, error) : {};
+      return sendInvalid(why, copy, options);
     };
     let data: unknown;
     let accepted: unknown;
@@ -142,7 +142,8 @@ function createSender(
       return fleet.methods.send(contract, data, { ...sendOptions, onConflict }).catch((error: unknown) => {
         if (getField(error, 'code') === 'idempotency-conflict') {
           // The fleet may have marked the record as read, and would then ignore a second message with its origin.
-          return reject(error, `an earlier message has the same ${field}, but different data`, unmarked);
+          // A copy would be delivered, because it matches the contract.
+          return sendInvalid(`an earlier message has the same ${field}, but different data`, {}, unmarked);
         }
         if (error instanceof CancelledError) return null; // an erasure has withdrawn it
         return error instanceof InvalidDataError ? reject(error) : Promise.reject(error);
