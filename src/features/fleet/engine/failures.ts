@@ -193,8 +193,9 @@ export function storedError(thrown: unknown, listed: readonly ErrorClass[] = [],
 /** The prototypes of an error, from that of its own class up to `Error.prototype`, which is left out. */
 function prototypes(error: object): object[] {
   const chain: object[] = [];
-  for (let next: unknown = Object.getPrototypeOf(error); next instanceof Error; next = Object.getPrototypeOf(next))
+  for (let next: unknown = Object.getPrototypeOf(error); next instanceof Error; next = Object.getPrototypeOf(next)) {
     chain.push(next);
+  }
   return chain;
 }
 

@@ -30,8 +30,9 @@ export async function checkStates(source: FleetSource, agents: readonly Agent[])
     for (const state of await listStates(source, agent)) {
       stored += 1;
       try {
-        for (const field of missingFields(definition, await state.loadFor(definition)))
+        for (const field of missingFields(definition, await state.loadFor(definition))) {
           counts.set(field, (counts.get(field) ?? 0) + 1);
+        }
       } catch (error) {
         failing.push({ agent, key: state.key, error: errorMessage(error) });
       }

@@ -55,8 +55,9 @@ function describeStates({ stored, failing, lacking }: StatesChecked, alarm: (lin
   const lines = [
     `${plural(stored, 'stored state')}, of which ${failing.length === 0 ? 'none' : failing.length} would fail with this code`,
   ];
-  for (const { agent, key, error } of failing.slice(0, SHOWN_MAX))
+  for (const { agent, key, error } of failing.slice(0, SHOWN_MAX)) {
     lines.push(alarm(clean(`  ${agent} ${JSON.stringify(key)}: ${error}`)));
+  }
   for (const { agent, field, states } of lacking.slice(0, SHOWN_MAX)) {
     lines.push(
       clean(
