@@ -67,3 +67,4 @@ export type { plural } from './plural.ts';
 export type { truncate, truncateAfter, truncateWithLength } from './truncate.ts';
 export type { AnswerTo, dispatchQuery, QuestionOf } from './queries.ts';
 export type { escapeRegExp } from './escape-regexp.ts';
+export { classifyOutage, httpStatus, type Outage } from './outages.ts';

@@ -83,6 +83,7 @@ export type { MessageFilter } from './search/filter.ts';
 export type { FoundMessage, Hits, MessagePosition, SearchOptions } from './search/messages.ts';
 export { clusterOverview, embeddedOverview, type FleetOverview } from './inspect/overview.ts';
 export { type RetryPlan, planRetry } from './inspect/retry-plan.ts';
+export { checkStates, type StatesChecked } from './inspect/state-check.ts';
 export { checkFleet, replayAgents } from './replay.ts';
 export { clusterSource } from './inspect/cluster-source.ts';
 export { embeddedSource, type FleetSource, readOutline, type StoredOutline } from './inspect/source.ts';

@@ -39,7 +39,7 @@ export function replayRules({ flow, io }: { flow: { replayRules: ReplayRules } |
  */
 export function callFailure(execution: Execution, ending: Ending): Error {
   const error = errorFrom(ending.error!);
-  // A log that continues shows that a node of the previous release has let the handler go on.
+  // A handler that has already gone on from this failure, or is only being replayed, has to take the same path again.
   if (ending.error!.fields?.['isMismatch'] !== true || execution.isBehindLog || execution.isReplaying) return error;
 
   // A retry repeats the failed operations that the handler has not received.
