@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { METRIC_HELP } from '../../src/core/protocol/metric-help.ts';
 import { LIMITS, SCHEMAS } from '../../src/surfaces/shared/index.ts';
-import { INTERNAL, SECTIONS } from '../../tools/reference/environment.ts';
+import { INTERNAL, REMOVED, SECTIONS } from '../../tools/reference/environment.ts';
 import { generatedFiles } from '../../tools/reference/files.ts';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
@@ -32,7 +32,7 @@ test('every metric in the source has a help text', () => {
   expect(used.filter((name) => !Object.hasOwn(METRIC_HELP, name))).toEqual([]);
 });
 
-test('the SKEIN_ variables in the source are exactly the documented and the internal ones', () => {
+test('the SKEIN_ variables in the source are exactly the documented, the internal and the removed ones', () => {
   const limitFlags = Object.keys(LIMITS).filter((flag) => flag.startsWith('max-')); // config.ts derives a variable from each
   const used = new Set([
     ...matchesIn('src', /\bSKEIN_[A-Z0-9_]*[A-Z0-9]\b/g),
@@ -40,7 +40,7 @@ test('the SKEIN_ variables in the source are exactly the documented and the inte
   ]);
   const documented = SECTIONS.flatMap(({ variables }) => variables.flatMap(([names]) => names.split(' ')));
   expect([...used].toSorted(), 'edit tools/reference/environment.ts').toEqual(
-    [...documented.filter((name) => /^SKEIN_\w+$/.test(name)), ...INTERNAL].toSorted(),
+    [...documented.filter((name) => /^SKEIN_\w+$/.test(name)), ...INTERNAL, ...REMOVED].toSorted(),
   );
 });
 

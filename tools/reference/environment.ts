@@ -14,6 +14,9 @@ interface Section {
  */
 export const INTERNAL: readonly string[] = ['SKEIN_EVENTS', 'SKEIN_EXEC', 'SKEIN_INSIDE_RUNNER', 'SKEIN_ON_BEHALF_OF'];
 
+/** Read only to tell the user that they were removed. */
+export const REMOVED: readonly string[] = ['SKEIN_REVIEWER_TESTS'];
+
 export const SECTIONS: readonly Section[] = [
   {
     title: 'Run settings',
