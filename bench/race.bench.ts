@@ -54,7 +54,13 @@ export default async function raceBench(): Promise<readonly Measurement[]> {
   const baseline = { name: 'after a sleep', samples: without! };
   return [
     { name: 'An `await` after `ctx.race` on a signal', unit: 'µs', samples: withRace!, baseline, target: { ratio: 1.5 } },
-    { name: 'An `await` after `Promise.race` on a signal', unit: 'µs', samples: withPromiseRace!, baseline, target: { ratio: 1.5 } },
+    {
+      name: 'An `await` after `Promise.race` on a signal',
+      unit: 'µs',
+      samples: withPromiseRace!,
+      baseline,
+      target: { ratio: 1.5 },
+    },
     {
       name: '`ctx.map` of 5,000 steps',
       unit: 'ms',

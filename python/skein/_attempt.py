@@ -60,7 +60,7 @@ class Attempt:
         self.message_id: str = line["messageId"]
         self.correlation: str = line["correlation"]
         self.idempotency_key: str = line["idempotencyKey"]
-        self.attempt: int = line["attempt"]
+        self._attempt: int = line["attempt"]
         self.now: int = line["now"]
         """When the handler started, in milliseconds since the epoch. See `current_time`."""
         self.state: Any = line["state"]
@@ -85,6 +85,12 @@ class Attempt:
         """The W3C trace context of the running step, or of the message."""
         run = self._current_run()
         return self._traceparent if run is None else run.traceparent
+
+    @property
+    def attempt(self) -> int:
+        """The number of this attempt, starting at 1. Inside a step, that step's failed attempts count too."""
+        run = current_run.get(None)
+        return self._attempt if run is None else self._attempt + run.attempt - 1
 
     @property
     def step_attempt(self) -> int:

@@ -17,6 +17,28 @@ import { hasUnmarkedAttempt } from '../../migrations/features/llm/unmarked-attem
 /** `unsent`: the attempt has sent nothing. `failed`: it threw an ordinary error. `keyed`: the tool reads its idempotency key. */
 type Marker = `${'began' | 'unsent' | 'failed'} ${number}` | 'keyed';
 
+interface GuardedCall {
+  readonly name: string;
+  readonly isApproved?: boolean;
+}
+
+/** Where the markers of a call are stored. */
+interface Guard {
+  readonly execution: Execution;
+  readonly prefix: string;
+}
+
+/** Whether the call does not run again while the outcome of an attempt is unknown. */
+export function runsOnce(
+  ctx: Pick<AgentContext, 'message'>,
+  call: GuardedCall,
+  options: StepOptions,
+  idempotencyKey: string,
+): boolean {
+  const guard = findGuard(ctx, call, options, idempotencyKey);
+  return guard !== undefined && !guard.execution.log.patches.has(`${guard.prefix}keyed`);
+}
+
 /** It has no `cause`, from which it would count as an outage. */
 export class UnknownOutcomeError extends SkeinError {
   override readonly name: string = 'UnknownOutcomeError';
@@ -37,22 +59,19 @@ export class ToolAttempt {
   readonly #tool: string;
   readonly #hasOwnRetries: boolean;
   /** Set if the call must not run twice. */
-  readonly #guard: { readonly execution: Execution; readonly prefix: string } | undefined;
+  readonly #guard: Guard | undefined;
   #hasReadKey = false;
 
   constructor(
     ctx: Pick<AgentContext, 'message' | 'runtime'>,
-    { name, isApproved }: { readonly name: string; readonly isApproved?: boolean },
-    { maxAttempts, backoff, shouldRetry }: StepOptions,
+    call: GuardedCall,
+    options: StepOptions,
     { idempotencyKey, attempt, signal }: Step,
   ) {
     this.#ctx = ctx;
-    this.#tool = name;
-    this.#hasOwnRetries = (maxAttempts ?? backoff ?? shouldRetry) !== undefined;
-    const execution = runServices(ctx)?.execution;
-    if (execution !== undefined && isApproved === true && (!this.#hasOwnRetries || maxAttempts === 1)) {
-      this.#guard = { execution, prefix: `skein: tool ${sha256Hex(idempotencyKey).slice(0, 16)} ` };
-    }
+    this.#tool = call.name;
+    this.#hasOwnRetries = hasOwnRetries(options);
+    this.#guard = findGuard(ctx, call, options, idempotencyKey);
 
     const readKey = (): string => {
       if (!this.#hasReadKey && !this.#has('keyed')) void this.#mark('keyed');
@@ -138,6 +157,22 @@ export class ToolAttempt {
   async #mark(marker: Marker): Promise<void> {
     await this.#guard?.execution.send({ do: 'patch', name: this.#guard.prefix + marker });
   }
+}
+
+function findGuard(
+  ctx: Pick<AgentContext, 'message'>,
+  call: GuardedCall,
+  options: StepOptions,
+  idempotencyKey: string,
+): Guard | undefined {
+  const execution = runServices(ctx)?.execution;
+  if (execution === undefined || call.isApproved !== true || (hasOwnRetries(options) && options.maxAttempts !== 1))
+    return undefined;
+  return { execution, prefix: `skein: tool ${sha256Hex(idempotencyKey).slice(0, 16)} ` };
+}
+
+function hasOwnRetries({ maxAttempts, backoff, shouldRetry }: StepOptions): boolean {
+  return (maxAttempts ?? backoff ?? shouldRetry) !== undefined;
 }
 
 interface Traffic {

@@ -12,7 +12,7 @@ import { decodeValue, encodeValue, toStorable } from '../fleet/engine/storage/va
 import { failedCall, restoreFailure } from './call-failures.ts';
 import { type ContextChanges, ContextTracker, isReference } from './context-changes.ts';
 import { isToolRetryable, STEP_DEFAULTS } from './retries.ts';
-import { ToolAttempt, UnknownOutcomeError } from './tool-repeats.ts';
+import { runsOnce, ToolAttempt, UnknownOutcomeError } from './tool-repeats.ts';
 
 /** A stored result with this field holds the changes to the context, or null. Its other fields are `output`, `progress` and `input`. */
 const CHANGES_FIELD = '$skein:context';
@@ -112,7 +112,8 @@ export class ToolSteps {
     try {
       // The name of a tool's step has the id of its call.
       const identity = call.stepName === undefined && { identify: (): string => call.writtenInput ?? '' };
-      stored = await this.#ctx.step(name, attempt, { ...STEP_DEFAULTS, ...options, ...identity });
+      const onlyReports = (key: string): boolean => runsOnce(this.#ctx, call, options ?? {}, key);
+      stored = await this.#ctx.step(name, attempt, { ...STEP_DEFAULTS, ...options, ...identity, onlyReports });
     } catch (error) {
       const { thrown, changes } = restoreFailure(error, this.#sdk());
       this.#restore(call, changes);

@@ -20,7 +20,8 @@ const HOUR = 3_600_000;
 describe('a fleet on the real clock', { timeout: 60_000 }, () => {
   it('aborts a step at its own timeout, and tries it again with the same idempotency key', async () => {
     const tries = [];
-    const ask = ({ idempotencyKey, signal }) => (tries.push({ idempotencyKey, signal }) > 1 ? 'answer' : new Promise(() => {}));
+    const ask = ({ idempotencyKey, signal }) =>
+      tries.push({ idempotencyKey, signal }) > 1 ? 'answer' : sleep(HOUR, null, { signal });
     const options = { timeoutMs: 50, maxAttempts: 2, backoff: { initialMs: 1, maxMs: 1 } };
     const app = await opened(fleetWith(work((_, ctx) => ctx.step('ask', ask, options), { maxAttempts: 1 })));
     expect(await app.call(Job, job)).toBe('answer');

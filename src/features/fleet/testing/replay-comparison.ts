@@ -124,11 +124,11 @@ export class ReplayComparison implements ReplayObserver {
 }
 
 function watchContext(run: ObservedRun, ctx: AgentContext): void {
-  const { attempt } = ctx;
+  const original = Object.getOwnPropertyDescriptor(ctx, 'attempt')!;
   contexts.add(ctx);
   const get = (): number => {
     run.hasReadAttempt = true;
-    return attempt;
+    return original.get!.call(ctx) as number;
   };
   Object.defineProperty(ctx, 'attempt', { get });
 }

@@ -70,7 +70,9 @@ describe('a flow', () => {
     await flow.settled();
     await flow.close();
     await open({ inputs: [Keyed], agents: [keeper] });
-    await Promise.all(keys.map((key) => flow.send(Keyed, { key, body: 'a duplicate' }, keyOf(key))));
+    await Promise.all(
+      keys.map((key) => flow.send(Keyed, { key, body: 'a duplicate' }, { key: keyOf(key), onConflict: 'first' })),
+    );
     await Promise.all(keys.map((key) => flow.send(Keyed, { key, body: 'read' })));
     await flow.settled();
     expect(seen.toSorted()).toEqual(states.map((state) => canonicalJson(state)));

@@ -299,7 +299,12 @@ describe('a deploy that adds an operation without effects', () => {
     const worker = (start) =>
       agent('work', { offers: [Job] }, async (_, ctx) => {
         const found = await start(ctx);
-        return [found, await ctx.step('charge', ({ attempt }) => attempt), await ctx.waitForSignal('go'), await ctx.sleep(1)];
+        return [
+          found,
+          await ctx.step('charge', ({ attempt }) => attempt),
+          await ctx.waitForSignal('go'),
+          await ctx.sleep(1).then(String),
+        ];
       });
     const first = await open({ agents: [worker(before)] });
     await (await first.memory()).learn({ text: 'tea is green' });

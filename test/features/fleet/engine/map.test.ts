@@ -106,7 +106,7 @@ it('ctx.map finishes only the started items after a failure, and the rest on a d
 
 it('a replay does not rerun a failed step in ctx.map whose error the item or the handler has caught', async () => {
   const ran = [];
-  const fail = (name, ctx) => ctx.step('try', () => (ran.push(name), Promise.reject(new Error(`${name} failed`))));
+  const fail = (name, ctx) => ctx.step('try', () => (ran.push(name), Promise.reject(new NonRetryableError(`${name} failed`))));
   const handler = async (_, ctx) => {
     const inItem = await ctx.map(['a'], byName, (name, ctx) => fail(name, ctx).catch(({ message }) => message));
     const outside = await ctx.map(['b', 'c'], { ...byName, concurrency: 1 }, fail).catch(({ message }) => message);

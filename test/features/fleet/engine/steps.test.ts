@@ -32,7 +32,7 @@ it('a finished step runs once across retries, waits and a restart, and replays s
   await first.close();
   const second = await open({ agents: [worker] });
   expect(await second.signal(id, Answer, { yes: true })).toBe(true);
-  expect(await second.result(id)).toEqual([ran[2], { yes: true }, 2]);
+  expect(await second.result(id)).toEqual([ran[2], { yes: true }, 1]);
   expect(ran).toEqual(['first', 'void', ran[2], ran[2]]);
   expect([...seen]).toEqual([expect.stringMatching(/^\[{"n":1,"key":"a"},{"z":0\.\d+,"a":19\.99},null,.*-4\w{3}-[89ab]/)]);
   expect(await second.signal(id, Answer, { yes: true })).toBe(false);

@@ -8,6 +8,7 @@ import time
 from skein import NonRetryableError, RequestError, serve
 
 together = threading.Barrier(3)
+tried = set()
 
 
 def handle(data, ctx):
@@ -19,8 +20,9 @@ def handle(data, ctx):
         ctx.spend(tokens=7, usd=0.5)
         return "stored"
 
-    def flaky(_key):
-        if ctx.attempt == 1:
+    def flaky(key):
+        if key not in tried:
+            tried.add(key)
             raise ValueError("flaky")
         return "recovered"
 

@@ -115,11 +115,13 @@ it('one trace follows a message through steps, a call, a retry and an emitted me
   });
   expect(second.attributes).not.toHaveProperty(['skein.usage.tokens']);
   const failed = spans.filter(({ error }) => error !== null);
-  expect(failed.map(({ name, error }) => `${name}: ${error}`)).toEqual(['step look: not yet', 'invoke_agent answer: not yet']);
+  expect(failed.map(({ name, error }) => `${name}: ${error}`)).toEqual(['step look: not yet']);
   expect(failed[0].attributes['error.type']).toBe('RangeError');
   expect(JSON.stringify(spans)).not.toContain(DATA.text);
   const headerOf = (span) => `00-${first.trace}-${span.id}-01`;
-  expect(events.find(({ kind }) => kind === 'failed').traceparent).toBe(headerOf(failed[1]));
+  expect(events.find(({ kind }) => kind === 'failed').traceparent).toBe(
+    headerOf(spans.find(({ name }) => name === 'invoke_agent answer')),
+  );
   expect((await app.outputs())[0].message.traceparent).toBe(headerOf(spans.find(({ name }) => name === 'invoke_agent close')));
 
   await app.close();

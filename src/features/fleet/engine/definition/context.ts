@@ -128,6 +128,8 @@ export interface StepOptions {
   readonly identify?: () => string;
   /** @internal With `identify`: the step has no effect, so adding it needs no patch. */
   readonly isReadOnly?: boolean;
+  /** @internal Whether a further attempt only reports on the one before it, and so need not wait until that has stopped. */
+  readonly onlyReports?: (idempotencyKey: string) => boolean;
   /** @internal Set for a step that is one model call. */
   readonly estimate?: () => CallEstimate;
   /** @internal With `estimate`: the step fails instead of waiting for an exhausted budget. */
@@ -442,7 +444,10 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
    * `currentTime` for the present time.
    */
   readonly now: number;
-  /** The number of this attempt, starting at 1. Continuing after a wait is not a new attempt. */
+  /**
+   * The number of this attempt, starting at 1. Continuing after a wait is not a new attempt. Inside a step, that step's failed
+   * attempts count too.
+   */
   readonly attempt: number;
   /** The same for every attempt at one message, or at one item of `map`. Pass it to external services so that they can drop duplicates. */
   readonly idempotencyKey: string;

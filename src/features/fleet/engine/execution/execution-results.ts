@@ -145,7 +145,7 @@ export class ResultDelivery {
         noteFailure(value, entry, this.#run.log);
       }
       if (started.isStored) this.#options.onProgress();
-      if (isRejected) this.#run.noteRejection(started.promise, value, entry);
+      if (isRejected) this.#run.unawaited.noteRejection(started.promise, value, entry);
       else usesOf(started.promise).settle('fulfilled');
       resolveOrReject(received.value);
     };

@@ -46,10 +46,10 @@ import { reportFailures } from './failed-operations.ts';
 import { HoldBackTimers } from './hold-back.ts';
 import { checkNamesakes, NAMESAKE_WAIT_MS } from './namesakes.ts';
 import { isUnordered, OperationOrder, type Unordered } from './operation-order.ts';
-import { observe, usesOf } from './operation-promise.ts';
+import { usesOf } from './operation-promise.ts';
 import { SignalWaits } from './signal-waits.ts';
 import { createOperation, describeOperation, hasEffect, mismatchEnd } from './started-operation.ts';
-import { catchUnhandledFailure, UnawaitedWork } from './unawaited.ts';
+import { UnawaitedWork, warnOfDropped } from './unawaited.ts';
 
 /** How many of a suspended run's waits are listed in the ledger. */
 const AUDITED_WAITS_MAX = 8;
@@ -113,9 +113,6 @@ export class Execution {
   readonly #timers: HoldBackTimers;
   readonly #results: ResultDelivery;
   #unawaited: UnawaitedWork | undefined;
-  /** The promises that were rejected before anything had subscribed to them. */
-  #unusedFailures: { readonly promise: Promise<unknown>; readonly error: unknown; readonly entry?: EndedEntry | undefined }[] =
-    [];
   /** The new operations of a turn that has delivered a failure. They begin when that turn ends. */
   #afterFailure: StartedOperation[] | null = null;
   /** The operations that have not ended. */
@@ -125,7 +122,6 @@ export class Execution {
   #expectsLateOperation: boolean;
   #mayWake = true;
   #lastRequest: Promise<boolean> | undefined;
-  #watchedFailures = 0;
   /** The number of running steps and other tasks that keep the handler from being suspended. */
   #busyCount = 0;
   #pendingRequests = 0;
@@ -180,6 +176,14 @@ export class Execution {
 
   get hasPaused(): boolean {
     return this.#paused.size > 0;
+  }
+
+  get unawaited(): UnawaitedWork {
+    return (this.#unawaited ??= new UnawaitedWork(this));
+  }
+
+  get hasReturned(): boolean {
+    return this.#returned !== null;
   }
 
   get hasOpenUnordered(): boolean {
@@ -291,6 +295,7 @@ export class Execution {
     const owner = this.items.current;
     const { branch = owner === undefined ? currentBranch() : null } = options;
     if (this.#end !== null) this.#wake();
+    if (this.#end?.is === 'returned' && this.#replay === null) warnOfDropped(this.#options.handler, { kind, name });
 
     const isLive = this.#end === null && position === undefined;
     const origin = isLive ? this.guard.findOrigin({ kind, name }, branch, identity) : ORDERED;
@@ -390,34 +395,16 @@ export class Execution {
     if (this.#end !== null || this.#returned === null) return;
     if (this.#replay !== null) return this.stop(this.#returned);
 
-    const unused = this.#unusedFailures.splice(0).filter(({ promise }) => !usesOf(promise)!.isUsed);
-    if (unused.length > 0) {
-      // The handler has never seen these failures, so nothing depends on them.
-      this.#results.lastFailures = unused.flatMap(({ entry }) => entry ?? []);
-      return this.#stopWithError(unused[0]!.error);
-    }
-
     this.#beginAfterFailure();
-    const isPending = this.#open.size > 0 || this.#items?.hasBusyItem === true;
-    if ((isPending && (this.#unawaited ??= new UnawaitedWork(this)).review()) || this.#watchedFailures > 0) return;
-    if (this.#checkAllStarted()) this.stop(this.#returned);
+    const mayHaveLeftWork = this.#open.size > 0 || this.#items?.hasBusyItem === true || this.#unawaited !== undefined;
+    if (mayHaveLeftWork && this.unawaited.review()) return;
+
+    const failures = this.#unawaited?.unusedFailures ?? [];
+    if (failures.length === 0) return this.#checkAllStarted() ? this.stop(this.#returned) : undefined;
+    // The handler has never seen these failures, so nothing depends on them.
+    this.#results.lastFailures = failures.flatMap(({ entry }) => entry ?? []);
+    this.#stopWithError(failures[0]!.error);
   };
-
-  /** Call just before the promise of an operation or of a method of the context is rejected. */
-  noteRejection(promise: Promise<unknown>, error: unknown, entry?: EndedEntry): void {
-    const uses = usesOf(promise)!;
-    uses.settle('rejected');
-    // A failure must not end the process before the handler awaits it.
-    void observe(promise, undefined, ignore);
-    if (!uses.isUsed) this.#unusedFailures.push({ promise, error, entry });
-    if (this.#returned === null) return;
-
-    this.#watchedFailures += 1;
-    void catchUnhandledFailure(this).then(() => {
-      this.#watchedFailures -= 1;
-      this.scheduleTick();
-    });
-  }
 
   /** Fails the message with an error that code which the handler has not awaited did not catch. */
   failUnhandled(error: unknown): void {
@@ -682,8 +669,8 @@ export class Execution {
       this.begin(started);
     }
 
-    if (this.#options.canSuspend && this.#busyCount + this.#pendingRequests + this.#watchedFailures === 0)
-      this.#suspendIfWaiting();
+    const isBusy = this.#busyCount + this.#pendingRequests > 0 || this.#unawaited?.isWatching === true;
+    if (this.#options.canSuspend && !isBusy) this.#suspendIfWaiting();
   };
 
   #suspendIfWaiting(): void {

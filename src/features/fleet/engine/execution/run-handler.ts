@@ -67,7 +67,7 @@ import { ReplayCheck, replayRules } from './replay-check.ts';
 import { RunCleanup } from './run-cleanup.ts';
 import { RunEnvironment } from './run-environment.ts';
 import type { FlowServices, RunIo, SuspendedRun } from './run-services.ts';
-import { withSignal } from './run-signal.ts';
+import { withAttempt, withSignal } from './run-signal.ts';
 import { readStoredInput } from './stored-input.ts';
 import { acceptEmitOptions, type EmitOptions } from '../client/send-options.ts';
 import { transactionStep } from '../transactions/transaction-step.ts';
@@ -89,6 +89,9 @@ const KEEP_IN_MEMORY_ENTRIES_MIN = 32;
 const UNSTAGED_MAX = 2;
 
 export type AnyHandler = (data: never, ctx: never) => unknown;
+
+/** The members of a context that are the same inside a step. */
+type ContextFields = Omit<AgentContext, 'signal' | 'attempt'>;
 
 interface Definition {
   readonly plan: FlowAgent;
@@ -362,7 +365,7 @@ class HandlerRun implements SuspendedRun {
     cancelled: AbortSignal | undefined,
   ): AgentContext {
     const operations = this.#operations;
-    const { message, now, attempt } = this.#payload;
+    const { message, now } = this.#payload;
     const { io, flow } = this.#environment;
     const { dry } = io;
     const isReplay = flow === undefined && dry !== true;
@@ -450,10 +453,9 @@ class HandlerRun implements SuspendedRun {
       },
       message: { ...message, data, approvals: [...message.approvals] },
       now,
-      attempt,
       idempotencyKey: this.#idempotencyKey,
       runtime,
-    } as Omit<AgentContext, 'signal'>;
+    } as ContextFields;
     attachRunServices(fields.message, services);
 
     const itemContext = (item: MapItem): AgentContext => {
@@ -473,10 +475,11 @@ class HandlerRun implements SuspendedRun {
     return `${this.#idempotencyKey}/k${id}`;
   }
 
-  /** Adds the abort signal and the methods of a fleet. They change `fields`. */
-  #completeContext(fields: Omit<AgentContext, 'signal'>, signal: () => AbortSignal): AgentContext {
+  /** Adds the abort signal, the attempt and the methods of a fleet. They change `fields`. */
+  #completeContext(fields: ContextFields, signal: () => AbortSignal): AgentContext {
     const { io, flow } = this.#environment;
-    const ctx: AgentContext = withSignal(fields, signal);
+    const attempt = (): number => this.#payload.attempt + (this.#operations.steps.scope?.step.attempt ?? 1) - 1;
+    const ctx: AgentContext = withAttempt(withSignal(fields, signal), attempt);
     this.#replayCheck.observer?.onContext(ctx);
     const { instance } = flow ?? io;
     if (instance !== undefined) Object.assign(ctx, { instance });

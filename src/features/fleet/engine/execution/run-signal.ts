@@ -28,20 +28,30 @@ export class RunSignal {
   }
 }
 
-const GET_SIGNAL = Symbol('getSignal');
-const SIGNAL_PROPERTY: PropertyDescriptor = {
-  enumerable: true,
-  configurable: true,
-  get(this: { readonly [GET_SIGNAL]: () => AbortSignal }): AbortSignal {
-    return this[GET_SIGNAL]();
-  },
-};
+/** Adds a `signal` property that calls `getSignal`. */
+export const withSignal: <T extends object>(target: T, getSignal: () => AbortSignal) => T & { readonly signal: AbortSignal } =
+  sharedGetter('signal');
+
+export const withAttempt: <T extends object>(target: T, getAttempt: () => number) => T & { readonly attempt: number } =
+  sharedGetter('attempt');
 
 /**
- * Adds a `signal` property that calls `getSignal`. All objects share one getter: V8 allocates the getter of an object literal in the
- * old generation, from where it would keep the whole run alive until a full collection.
+ * All objects share one getter: V8 allocates the getter of an object literal in the old generation, from where it would keep the
+ * whole run alive until a full collection.
  */
-export function withSignal<T extends object>(target: T, getSignal: () => AbortSignal): T & { readonly signal: AbortSignal } {
-  Object.defineProperty(target, GET_SIGNAL, { value: getSignal });
-  return Object.defineProperty(target, 'signal', SIGNAL_PROPERTY) as T & { readonly signal: AbortSignal };
+function sharedGetter<Name extends string, Value>(
+  name: Name,
+): <T extends object>(target: T, read: () => Value) => T & Record<Name, Value> {
+  const reader = Symbol(name);
+  const property: PropertyDescriptor = {
+    enumerable: true,
+    configurable: true,
+    get(this: Record<symbol, () => Value>): Value {
+      return this[reader]!();
+    },
+  };
+  return <T extends object>(target: T, read: () => Value) => {
+    Object.defineProperty(target, reader, { value: read });
+    return Object.defineProperty(target, name, property) as T & Record<Name, Value>;
+  };
 }

@@ -2,23 +2,55 @@
  * Finishes what a handler has left behind when it returns. The message completes only after its open steps and calls, and those that
  * they lead to, and fails with one whose error nothing has handled. The losers of races, sleeps and signal waits are cancelled.
  */
-import { type Leftovers, listNames } from '../core/index.ts';
+import { type EndedEntry, type Leftovers, listNames, type Operation } from '../core/index.ts';
+import { callerLocation } from '../source-location.ts';
 import type { StartedOperation } from './execution-types.ts';
 import type { Execution } from './execution.ts';
 import { findRethrown } from './failed-operations.ts';
-import { offerToRaces, track, usesOf } from './operation-promise.ts';
+import { observe, offerToRaces, track, usesOf } from './operation-promise.ts';
+import { warnOnce } from './replay-check.ts';
+import { describeOperation } from './started-operation.ts';
 
 /** How many open signal waits the actor checks. An outcome has to stay small, and a new wait takes precedence over older ones. */
 const WAITS_MAX = 256;
+
+interface Rejection {
+  readonly promise: Promise<unknown>;
+  readonly error: unknown;
+  readonly entry: EndedEntry | undefined;
+}
+
+/** The runs that have just given a failure to code that their handler did not await. */
+const watching = new Set<Execution>();
 
 export class UnawaitedWork {
   readonly #execution: Execution;
   readonly #pending = new Set<StartedOperation>();
   readonly #unwanted: StartedOperation[] = [];
+  /** The promises that were rejected before anything had subscribed to them. */
+  readonly #earlyRejections: Rejection[] = [];
   #reviewed = 0;
 
   constructor(execution: Execution) {
     this.#execution = execution;
+  }
+
+  get unusedFailures(): Rejection[] {
+    return this.#earlyRejections.filter(({ promise }) => !usesOf(promise)!.isUsed);
+  }
+
+  get isWatching(): boolean {
+    return watching.has(this.#execution);
+  }
+
+  /** Call just before the promise of an operation or of a method of the context is rejected. */
+  noteRejection(promise: Promise<unknown>, error: unknown, entry?: EndedEntry): void {
+    const uses = usesOf(promise)!;
+    uses.settle('rejected');
+    // A failure must not end the process before the handler awaits it.
+    void observe(promise, undefined, () => {});
+    if (!uses.isUsed) this.#earlyRejections.push({ promise, error, entry });
+    if (this.#execution.hasReturned && !this.isWatching) this.#watchForUnhandled();
   }
 
   /** Call after the handler's return and after each later turn. Returns whether the message has to wait for anything. */
@@ -36,9 +68,20 @@ export class UnawaitedWork {
     this.#reviewed = execution.created.length;
 
     // The completion of the message cancels everything, so nothing needs to be stored unless the message goes on.
-    if (!this.#hasPending) return false;
+    if (!this.#hasPending) return this.isWatching;
     for (const operation of this.#unwanted.splice(0)) execution.cancel(operation);
     return true;
+  }
+
+  /** The failure may reject an async function that nothing awaits, for which Node would end the process. It fails the message instead. */
+  #watchForUnhandled(): void {
+    if (watching.size === 0) process.on('unhandledRejection', onUnhandledRejection);
+    watching.add(this.#execution);
+    setImmediate(() => {
+      watching.delete(this.#execution);
+      if (watching.size === 0) process.off('unhandledRejection', onUnhandledRejection);
+      this.#execution.scheduleTick();
+    });
   }
 
   get #hasPending(): boolean {
@@ -53,25 +96,16 @@ export class UnawaitedWork {
 /** Gives the result of an async method of the context the behaviour of an operation's promise. */
 export function guardMethod<T>(execution: Execution, promise: Promise<T>): Promise<T> {
   if (usesOf(promise) !== undefined) return promise;
-  const guarded = track(promise, (error) => execution.noteRejection(guarded, error));
+  const guarded = track(promise, (error) => execution.unawaited.noteRejection(guarded, error));
   return guarded;
 }
 
-/** The runs that have just given a failure to code that their handler did not await. */
-const watching = new Set<Execution>();
-
-/**
- * Such a failure may reject an async function that nothing awaits, for which Node would end the process. Until the returned promise
- * resolves, it fails the message instead.
- */
-export async function catchUnhandledFailure(execution: Execution): Promise<void> {
-  if (watching.has(execution)) return;
-  if (watching.size === 0) process.on('unhandledRejection', onUnhandledRejection);
-  watching.add(execution);
-
-  await new Promise((resolve) => void setImmediate(resolve));
-  watching.delete(execution);
-  if (watching.size === 0) process.off('unhandledRejection', onUnhandledRejection);
+/** Code that waits for I/O outside steps is invisible, so the message has completed without the operation that follows it. */
+export function warnOfDropped(handler: object, operation: Pick<Operation, 'kind' | 'name'>): void {
+  const location = callerLocation();
+  if (location === null) return;
+  const problem = `${describeOperation(operation)} did not run, because the handler had returned; await the code that starts it`;
+  warnOnce(handler, location, `${location}: ${problem}`);
 }
 
 /** Describes the signals that a run has not read, for the flow actor. Returns undefined if there can be none. */

@@ -80,6 +80,7 @@ const STEP_RULES = {
   key: is.rule('a string or a number', (value) => typeof value === 'string' || Number.isFinite(value)),
   identify: is.function,
   isReadOnly: is.boolean,
+  onlyReports: is.function,
   maxAttempts: aLimit,
   backoff: somePauses,
   shouldRetry: is.function,

@@ -114,7 +114,7 @@ function runRace(execution: Execution, contestants: readonly Contestant[]): Prom
       resolve({ name: winnerName, value });
     };
     const fail = (error: unknown): void => {
-      execution.noteRejection(result, error);
+      execution.unawaited.noteRejection(result, error);
       reject(error);
     };
     const finish = (winner: unknown): void => {

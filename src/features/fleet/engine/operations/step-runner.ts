@@ -340,7 +340,8 @@ export class StepRunner {
     const environment = this.#options.environment();
     const { flow } = environment;
     const { idempotencyKey } = plan;
-    if (flow?.runningSteps.has(idempotencyKey) === true && !(await this.#awaitEarlierAttempt(plan, operation))) return;
+    const mustWait = flow?.runningSteps.has(idempotencyKey) === true && plan.onlyReports?.(idempotencyKey) !== true;
+    if (mustWait && !(await this.#awaitEarlierAttempt(plan, operation))) return;
 
     const description = resultName(plan.name);
     // An earlier run may have finished the step without getting its commit confirmed. That result is sent again, and the step
