@@ -402,7 +402,7 @@ describe("a handler's durable waits", () => {
       runs += 1;
       const load = async (n) => {
         for (let turn = 0; turn < 5 * (runs % 2 === 0 ? 4 - n : n); turn++) await nextTurn();
-        const first = await ctx.step('load', ({ idempotencyKey }) => keys.add(idempotencyKey) && n);
+        const first = await ctx.step('load', ({ idempotencyKey }) => keys.add(idempotencyKey) && n, { key: n });
         return [first, await ctx.step('load', ({ idempotencyKey }) => keys.add(idempotencyKey) && -n)];
       };
       const loaded = await Promise.all([1, 2, 3].map(load));

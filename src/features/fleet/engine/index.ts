@@ -126,7 +126,9 @@ export {
   hasMarker,
   operationsAhead,
 } from './execution/run-log.ts';
-export { currentBranch } from './execution/call-sites.ts';
+export { currentBranch, skeinPartRoot } from './execution/call-sites.ts';
+export { RunningSteps } from './operations/running-steps.ts';
+export { awaitOwnIo } from './execution/context-services.ts';
 export { findRethrown } from './execution/failed-operations.ts';
 export { isNumbered, type LoggedOperation } from './core/index.ts';
 export { type FlowHalt, readFlowHalt } from './inspection/halt-state.ts';

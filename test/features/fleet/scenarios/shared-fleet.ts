@@ -467,14 +467,14 @@ export function sharedFleetScenarios(open) {
     };
   });
 
-  scenario('parallel steps of one name keep their results when I/O reorders them in a replay', () => {
+  scenario('parallel steps with a key keep their results when I/O reorders them in a replay', () => {
     let runs = 0;
     const fetched = [];
     const Lookup = offer('lookup', async (_, ctx) => {
       const isFirst = (runs += 1) === 1;
       const lookup = async (n) => {
         await ctx.busy(sleep(20 * (isFirst ? n : 2 - n)));
-        return ctx.step('fetch', () => (fetched.push(n), `row ${n}`));
+        return ctx.step('fetch', () => (fetched.push(n), `row ${n}`), { key: n });
       };
       const rows = await Promise.all(range(3).map(lookup));
       await ctx.waitForSignal('go');

@@ -242,3 +242,4 @@ export {
 export { anonymousUser } from './users.ts';
 export type { asTextPart, convertsOutputs } from '../../../../migrations/features/fleet/engine/core/record-version-1.ts';
 export type { possibleOwners } from '../../../../migrations/features/fleet/engine/core/unhashed-states.ts';
+export { nextAttempt, outlastsOutages } from './handlers/retries.ts';

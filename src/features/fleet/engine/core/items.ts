@@ -229,8 +229,8 @@ export class Item {
   declare reserved?: Map<number, Amount> | undefined;
   /** Whether a model call inside one of its running steps waits for a budget. */
   declare hasWaitingCall?: boolean;
-  /** Whether a step without retry options has failed in its current run. */
-  declare hasFailedStep?: boolean;
+  /** The error of a step without retry options that has failed in its current run. */
+  declare stepError?: string | undefined;
 
   constructor(id: Id, record: ItemRecord, key = `${record.agent}/${id}`) {
     this.key = key;

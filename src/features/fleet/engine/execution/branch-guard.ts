@@ -12,8 +12,7 @@ import { NonDeterminismError, sha256Hex } from '../../../../core/kernel/index.ts
 import { isNumbered, type LoggedOperation, namesakeKey, type Operation } from '../core/index.ts';
 import { callerLocation } from '../source-location.ts';
 import { isSequential } from './call-sites.ts';
-import type { ExecutionOptions, OperationIdentity, StartedOperation } from './execution-types.ts';
-import type { Execution } from './execution.ts';
+import type { ActiveRun, ExecutionOptions, OperationIdentity, StartedOperation } from './execution-types.ts';
 import { describeOperation, hasEffect } from './started-operation.ts';
 
 /** Where an operation comes from: code whose order is fixed, a branch of `Promise.all` after I/O, or unknown code after I/O. */
@@ -30,7 +29,7 @@ const warnedHandlers = new WeakSet<object>();
 export class BranchGuard {
   /** Set once the handler has used `ctx.busy`, and so knows that it does I/O outside steps. */
   isIoDeclared = false;
-  readonly #execution: Execution;
+  readonly #execution: ActiveRun;
   readonly #options: ExecutionOptions;
   /** The last turn after I/O that is known to continue sequential code. */
   #sequentialTurn = -1;
@@ -39,7 +38,7 @@ export class BranchGuard {
   /** By `namesakeKey`: the branches that have started such a step after I/O, and the last turn in which one did. */
   #claims: Map<string, { readonly branches: Set<string>; turn: number }> | undefined;
 
-  constructor(execution: Execution, options: ExecutionOptions) {
+  constructor(execution: ActiveRun, options: ExecutionOptions) {
     this.#execution = execution;
     this.#options = options;
   }

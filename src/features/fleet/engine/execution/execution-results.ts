@@ -6,8 +6,7 @@ import type { Json } from '../../../../core/kernel/index.ts';
 import { COMPENSATIONS, type EndedEntry, ITEMS } from '../core/index.ts';
 import { asFinal } from '../failures.ts';
 import { endOfMicrotasks } from './call-sites.ts';
-import type { ExecutionOptions, StartedOperation } from './execution-types.ts';
-import type { Execution } from './execution.ts';
+import type { ActiveRun, ExecutionOptions, StartedOperation } from './execution-types.ts';
 import { noteFailure } from './failed-operations.ts';
 import type { HoldBackTimers } from './hold-back.ts';
 import { isUnordered } from './operation-order.ts';
@@ -23,7 +22,7 @@ const NO_PARTS: readonly Json[] = [];
 export class ResultDelivery {
   /** The failed steps and calls that the handler has received since it last started an operation. */
   lastFailures: EndedEntry[] = [];
-  readonly #run: Execution;
+  readonly #run: ActiveRun;
   readonly #options: ExecutionOptions;
   readonly #timers: HoldBackTimers;
   readonly #signals: SignalWaits;
@@ -34,7 +33,7 @@ export class ResultDelivery {
   #lastExtension: Promise<void> | undefined;
 
   constructor(
-    run: Execution,
+    run: ActiveRun,
     options: ExecutionOptions,
     timers: HoldBackTimers,
     signals: SignalWaits,

@@ -3,8 +3,18 @@
  * implements the handler's operations: steps, sleeps, signal waits and calls.
  */
 import type { Json } from '../../../../core/kernel/index.ts';
-import type { Ending, LoggedOperation, Operation, EndedEntry, StepEntry, StepRequest, Suspended } from '../core/index.ts';
-import type { MapItem } from '../operations/map-items.ts';
+import type {
+  Ending,
+  LoggedOperation,
+  Operation,
+  EndedEntry,
+  StepEntry,
+  StepLog,
+  StepRequest,
+  Suspended,
+} from '../core/index.ts';
+import type { MapItem, MapItems } from '../operations/map-items.ts';
+import type { OperationOrder } from './operation-order.ts';
 import type { OperationPromise } from './operation-promise.ts';
 
 /** Starts a timer that does not count against the handler's time limit, and returns a function that cancels it. */
@@ -33,6 +43,37 @@ export type RunEnd =
   | { readonly is: 'threw'; readonly error: unknown; readonly failed?: EndedEntry | undefined; readonly isMismatch?: true }
   | { readonly is: 'lost'; readonly error: unknown }
   | { readonly is: 'suspended'; readonly outcome: Omit<Suspended, 'spends'> };
+
+/** The members of `Execution` that its helpers use. They are described there. */
+export interface ActiveRun {
+  readonly log: StepLog;
+  readonly order: OperationOrder;
+  readonly items: MapItems;
+  readonly started: ReadonlyMap<number, StartedOperation>;
+  readonly created: readonly StartedOperation[];
+  readonly lastStarted: StartedOperation | undefined;
+  readonly scope: string | undefined;
+  readonly unawaited: { noteRejection(promise: Promise<unknown>, error: unknown, entry?: EndedEntry): void };
+  readonly isOver: boolean;
+  readonly isRelayed: boolean;
+  readonly isBehindLog: boolean;
+  readonly isReplaying: boolean;
+  readonly hasSettled: boolean;
+  readonly hasReturned: boolean;
+  readonly hasOpenUnordered: boolean;
+  deliveries: number;
+  lastEnded: number;
+  mayBeginInReplay(started: StartedOperation): boolean;
+  begin(started: StartedOperation): void;
+  noteAwaited(started: StartedOperation): void;
+  cancel(started: StartedOperation): void;
+  close(started: StartedOperation, state: 'ended'): void;
+  send(request: StepRequest, chars?: number): Promise<boolean>;
+  scheduleTick(): void;
+  fail(error: unknown, failed?: Operation): void;
+  failUnhandled(error: unknown): void;
+  stop(end: RunEnd): void;
+}
 
 export interface ExecutionOptions {
   /** Identifies the handler: the same object for all runs of an agent. */

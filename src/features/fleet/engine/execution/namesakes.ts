@@ -4,15 +4,14 @@
  */
 import { NonDeterminismError } from '../../../../core/kernel/index.ts';
 import { namesakeKey } from '../core/index.ts';
-import type { StartedOperation } from './execution-types.ts';
-import type { Execution } from './execution.ts';
+import type { ActiveRun, StartedOperation } from './execution-types.ts';
 import { describeOperation } from './started-operation.ts';
 
 /** How long a replay waits for a second operation of the same name, before it uses the first one's result or idempotency key. */
 export const NAMESAKE_WAIT_MS = 1_000;
 
 /** Returns false if the run has failed. */
-export function checkNamesakes(execution: Execution, started: StartedOperation, open: Iterable<StartedOperation>): boolean {
+export function checkNamesakes(execution: ActiveRun, started: StartedOperation, open: Iterable<StartedOperation>): boolean {
   if (started.kind === 'sleep') return true;
   const key = namesakeKey(started);
   const wasAmbiguous = started.wasStarted && execution.log.ambiguous.has(key);

@@ -7,8 +7,7 @@ import type { AgentContext } from '../definition/context.ts';
 import type { AgentPayload, EndedEntry, Ending, FlowAgent, LoggedOperation } from '../core/index.ts';
 import { type ErrorClass, errorFrom } from '../failures.ts';
 import { hashData, matchesHash } from '../storage/data-hash.ts';
-import type { StartedOperation } from './execution-types.ts';
-import type { Execution } from './execution.ts';
+import type { ActiveRun, StartedOperation } from './execution-types.ts';
 import { callerLocation } from '../source-location.ts';
 
 export { withGivenData } from '../storage/data-hash.ts';
@@ -37,7 +36,7 @@ export function replayRules({ flow, io }: { flow: { replayRules: ReplayRules } |
  * The error of a failed call. If the callee no longer matches its stored steps, this ends the caller's run instead: the callee
  * is half done, and a `catch` or a model would take that for its answer. Retrying the caller continues the callee.
  */
-export function callFailure(execution: Execution, ending: Ending): Error {
+export function callFailure(execution: ActiveRun, ending: Ending): Error {
   const error = errorFrom(ending.error!);
   // A handler that has already gone on from this failure, or is only being replayed, has to take the same path again.
   if (ending.error!.fields?.['isMismatch'] !== true || execution.isBehindLog || execution.isReplaying) return error;

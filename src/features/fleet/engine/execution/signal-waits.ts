@@ -9,12 +9,11 @@
 import { NonDeterminismError } from '../../../../core/kernel/index.ts';
 import { type EndedEntry, operationIdentity } from '../core/index.ts';
 import { afterMicrotasks, currentBranch } from './call-sites.ts';
-import type { StartedOperation } from './execution-types.ts';
-import type { Execution } from './execution.ts';
+import type { ActiveRun, StartedOperation } from './execution-types.ts';
 import { offerToRaces, usesOf } from './operation-promise.ts';
 
 export class SignalWaits {
-  readonly #execution: Execution;
+  readonly #execution: ActiveRun;
   /** The waits that have not ended, except those of `ctx.race`. */
   readonly #waits = new Set<StartedOperation>();
   /** The dormant waits that may be wanted again. */
@@ -24,7 +23,7 @@ export class SignalWaits {
   /** Set during the turn that delivers a signal which may become doubtful. */
   #watch: { isAwaited: boolean; hasResponse: boolean } | null = null;
 
-  constructor(execution: Execution) {
+  constructor(execution: ActiveRun) {
     this.#execution = execution;
   }
 

@@ -4,8 +4,7 @@
  */
 import { type EndedEntry, type Leftovers, listNames, type Operation } from '../core/index.ts';
 import { callerLocation } from '../source-location.ts';
-import type { StartedOperation } from './execution-types.ts';
-import type { Execution } from './execution.ts';
+import type { ActiveRun, StartedOperation } from './execution-types.ts';
 import { findRethrown } from './failed-operations.ts';
 import { observe, offerToRaces, track, usesOf } from './operation-promise.ts';
 import { warnOnce } from './replay-check.ts';
@@ -21,17 +20,17 @@ interface Rejection {
 }
 
 /** The runs that have just given a failure to code that their handler did not await. */
-const watching = new Set<Execution>();
+const watching = new Set<ActiveRun>();
 
 export class UnawaitedWork {
-  readonly #execution: Execution;
+  readonly #execution: ActiveRun;
   readonly #pending = new Set<StartedOperation>();
   readonly #unwanted: StartedOperation[] = [];
   /** The promises that were rejected before anything had subscribed to them. */
   readonly #earlyRejections: Rejection[] = [];
   #reviewed = 0;
 
-  constructor(execution: Execution) {
+  constructor(execution: ActiveRun) {
     this.#execution = execution;
   }
 
@@ -94,7 +93,7 @@ export class UnawaitedWork {
 }
 
 /** Gives the result of an async method of the context the behaviour of an operation's promise. */
-export function guardMethod<T>(execution: Execution, promise: Promise<T>): Promise<T> {
+export function guardMethod<T>(execution: ActiveRun, promise: Promise<T>): Promise<T> {
   if (usesOf(promise) !== undefined) return promise;
   const guarded = track(promise, (error) => execution.unawaited.noteRejection(guarded, error));
   return guarded;
@@ -109,7 +108,7 @@ export function warnOfDropped(handler: object, operation: Pick<Operation, 'kind'
 }
 
 /** Describes the signals that a run has not read, for the flow actor. Returns undefined if there can be none. */
-export function describeLeftovers({ started, log }: Execution): Leftovers | undefined {
+export function describeLeftovers({ started, log }: ActiveRun): Leftovers | undefined {
   const unread: string[] = [];
   const waits: Leftovers['waits'][number][] = [];
   for (const { at, kind, name, state, promise } of started.values()) {

@@ -3,7 +3,15 @@
  * after its time limit, a halt or a reload. The next attempt in this process waits for it.
  */
 import { HighChurnMap, SkeinError } from '../../../../core/kernel/index.ts';
-import type { RunEnvironment } from '../execution/run-environment.ts';
+import type { Pause } from '../execution/execution-types.ts';
+
+/** The part of `RunEnvironment` with which a run waits. */
+interface WaitingRun {
+  readonly io: { readonly signal: AbortSignal };
+  now(): number;
+  extend(ms: number): () => void;
+  readonly pause: Pause;
+}
 
 interface RunningAttempt {
   readonly result: Promise<unknown>;
@@ -33,7 +41,7 @@ export class RunningSteps {
    *
    * @throws SkeinError if it outlives a second time limit. It is then forgotten, so that a person can decide to retry.
    */
-  async waitFor(key: string, name: string, environment: RunEnvironment): Promise<void> {
+  async waitFor(key: string, name: string, environment: WaitingRun): Promise<void> {
     const attempt = this.#attempts.get(key);
     const { signal } = environment.io;
     if (attempt === undefined || signal.aborted) return;

@@ -4,7 +4,7 @@
  */
 import type { RetryPolicy } from '../../../../core/structures/retry.ts';
 import type { AgentPayload, StoredError } from '../../../../features/fleet/engine/core/index.ts';
-import type { Execution } from '../../../../features/fleet/engine/execution/execution.ts';
+import type { ActiveRun } from '../../../../features/fleet/engine/execution/execution-types.ts';
 import { isFinal, storedError } from '../../../../features/fleet/engine/failures.ts';
 
 interface Attempts {
@@ -24,7 +24,7 @@ export function isRetriedByHandler({ kind, isFinal: wasFinal, isExhausted }: Sto
 }
 
 /** The idempotency key of the step that starts next. */
-export function positionalKey(handlerKey: string, execution: Execution, label: string): string {
+export function positionalKey(handlerKey: string, execution: ActiveRun, label: string): string {
   return `${handlerKey}/${execution.started.size}-${label}`;
 }
 

@@ -1,15 +1,17 @@
 /** Decides when the next attempt of a handler or of a step starts. */
 import type { Random } from '../../../../../core/kernel/index.ts';
 import type { Context } from '../../../../../core/ports/index.ts';
-import { nextRetry, type Retry, type RetryPolicy } from '../../../../../core/structures/retry.ts';
+import { nextRetry, type RetryPolicy } from '../../../../../core/structures/retry.ts';
 import type { Item } from '../items.ts';
 import { type FlowAgent, isSystemAgent } from '../plan.ts';
+
+type Retry = ReturnType<typeof nextRetry>;
 
 const OUTAGE_MS = 300_000;
 const OUTAGE_RETRY: RetryPolicy = { baseMs: 100, capMs: 15_000, triesMax: Infinity, hasFloor: true };
 
 /** A failed attempt. The counts are those of the attempts before it. */
-export interface FailedAttempt {
+interface FailedAttempt {
   readonly failures: number;
   /** How many of the failures showed an outage. */
   readonly outageFailures: number;

@@ -383,6 +383,7 @@ export class HandlerRuns {
     if (item === undefined) assert(false, `${key} ended but was never started`);
     const { agent, breaker } = work.queueFor(item);
     const wasOpen = breaker.isOpen;
+    const { stepError = 'it emitted an invalid message' } = item;
     const attempt = item.failures + 1;
     // The host refuses a run before it starts, as during a halt.
     if (outcome.status === 'refused') work.deadlines.arm(item, out);
@@ -397,7 +398,7 @@ export class HandlerRuns {
     if (item.record.wanted !== undefined) this.budgets.checkAgain();
     if (breaker.isOpen === wasOpen) return;
     if (wasOpen) return work.event(item, 'breaker-closed', { attempt }, out);
-    const error = ('detail' in outcome ? outcome.detail : 'it emitted an invalid message').slice(0, BREAKER_ERROR_CHARS_MAX);
+    const error = ('detail' in outcome ? outcome.detail : stepError).slice(0, BREAKER_ERROR_CHARS_MAX);
     this.breakers.set(agent.name, { since: context.now, error });
     out.put(BREAKER_TABLE, agent.name, { since: context.now, error, message: item.id });
     work.event(item, 'breaker-opened', { detail: error, attempt }, out);
@@ -422,9 +423,9 @@ export class HandlerRuns {
     const staged = item.takeStaged(EMITTED) as unknown as Emitted[];
     const wasInherited = this.#startedBeforeLoad.delete(item);
     const wasPaused = this.#paused.delete(item);
-    const { hasFailedStep = false } = item;
+    const { stepError } = item;
 
-    if (hasFailedStep) item.hasFailedStep = false;
+    if (stepError !== undefined) item.stepError = undefined;
     this.#setOverrun(item, undefined);
     item.staged = null;
     record.running = false;
@@ -471,7 +472,7 @@ export class HandlerRuns {
         if ('waiting' in value!) {
           // A step that waits for its next attempt, or for a budget, does not show that the agent works.
           if (!value.waiting.some(({ kind }) => kind === 'step')) queue.end(key, 'worked', now);
-          else queue.end(key, hasFailedStep ? failureResult : 'unclear', now);
+          else queue.end(key, stepError === undefined ? 'unclear' : failureResult, now);
           return this.#handleSuspension(item, value, out);
         }
         const done = value as Completed;
@@ -793,7 +794,7 @@ export class HandlerRuns {
     this.editions.judge(item, null, false, now, out);
     listFailure(item, { reason: 'unavailable', detail: error.message, at: now });
     record.stepFailures = (record.stepFailures ?? 0) + 1;
-    item.hasFailedStep = true;
+    item.stepError = error.message;
   }
 
   #setOverrun(item: Item, step: string | undefined): void {
