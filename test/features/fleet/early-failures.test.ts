@@ -87,17 +87,16 @@ it.each(['handler', 'item'])(
   },
 );
 
-it("warns of a handler's failed operation only if the handler never awaits it", { timeout: 60_000 }, async () => {
-  const events = [];
-  const handler = async (_, ctx) => {
-    void ctx.call(Quote, 7);
+it('fails a message with a failed operation only if its handler never awaits it', { timeout: 60_000 }, async () => {
+  const handler = async (text, ctx) => {
+    if (text === 'forgetful') void ctx.call(Quote, 7);
     const recalled = ctx.recall(7);
     await untilEnded(ctx);
     await recalled.catch(() => {});
   };
-  const { app } = await open(handler, { onEvent: (event) => events.push(event) });
-  await app.call(Job, '');
-  await expect.poll(() => events.find(({ kind }) => kind === 'unawaited')?.detail).toContain('without awaiting "ctx.call":');
+  const { app } = await open(handler);
+  expect(await app.call(Job, '')).toBeNull();
+  await expect(app.call(Job, 'forgetful')).rejects.toThrow(Quote.type);
 });
 
 it('parallel ctx.callback waits keep the Promise.all branch ids that stored messages expect', { timeout: 60_000 }, async () => {

@@ -98,7 +98,8 @@ describe('a step', () => {
 });
 
 describe("a step's error that the handler rethrows after running cleanup steps", () => {
-  const importer = (log, options?, rethrow = (error) => error) =>
+  const ONCE = { maxAttempts: 1 };
+  const importer = (log, options = ONCE, rethrow = (error) => error) =>
     define(async (_, ctx) => {
       await ctx.step('lock', () => void log.push('lock'));
       try {
@@ -110,9 +111,9 @@ describe("a step's error that the handler rethrows after running cleanup steps",
       }
     });
 
-  it('is avoided if the step succeeds within its own maxAttempts', async () => {
+  it('is avoided if the step succeeds when it is retried', async () => {
     const log = [];
-    await simulate(importer(log, { maxAttempts: 5 }));
+    await simulate(importer(log, {}));
     expect(log).toEqual(['lock', 'copy', 'copy', 'unlock']);
   });
 
@@ -155,7 +156,7 @@ describe("a step's error that the handler rethrows after running cleanup steps",
     const charged = [];
     const handler = async (_, ctx) => {
       try {
-        for (const order of 'abc') await ctx.step('charge', () => charged.push(order) !== 3 || fail());
+        for (const order of 'abc') await ctx.step('charge', () => charged.push(order) !== 3 || fail(), ONCE);
       } finally {
         await ctx.step('close', () => {});
       }
@@ -191,7 +192,7 @@ describe("a step's error that the handler rethrows after running cleanup steps",
   });
 });
 
-describe("detection of a handler's unawaited operations and unread signals", () => {
+describe("detection of a handler's unread signals", () => {
   /** The warnings of a simulated message, which is sent `signal` at once. */
   async function warningsOf(handler, signal?) {
     const warnings = [];
@@ -212,17 +213,6 @@ describe("detection of a handler's unawaited operations and unread signals", () 
     await new Promise((resolve) => setImmediate(resolve));
     return warnings;
   }
-
-  it.each([
-    ['a step', (ctx) => void ctx.step('mail', never), '"mail"'],
-    ['a step before another', (ctx) => (void ctx.step('mail', never), ctx.step('next', () => 1)), '"mail"'],
-    ['a step with a catch', (ctx) => void ctx.step('mail', never).catch(() => {}), '"mail"'],
-    ['a step that has failed', (ctx) => (void ctx.step('mail', fail), ctx.sleep(1000)), '"mail"'],
-    // oxlint-disable-next-line typescript/no-misused-promises -- the mistake under test
-    ['steps in forEach', (ctx) => [1, 2].forEach(async () => void (await ctx.step('mail', never))), '"mail" (2 times)'],
-  ])('reports %s that it did not await', async (_, handler, names) => {
-    expect(await warningsOf(handler)).toEqual([expect.stringContaining(`without awaiting ${names}:`)]);
-  });
 
   it.each([
     ['a lost race', (ctx) => Promise.race([ctx.step('slow', never), ctx.step('quick', () => 1)])],
@@ -249,23 +239,15 @@ describe("detection of a handler's unawaited operations and unread signals", () 
   it("writes its warning to the log and the message's history", async ({ annotate }) => {
     await annotate('an unread signal is kept for a second');
     const [events, place] = [[], embeddedPlace()];
-    const handler = async (_, ctx) => {
-      await ctx.waitForSignal('go');
-      void ctx.step('mail', never);
-    };
+    const handler = (_, ctx) => ctx.waitForSignal('go');
     const app = await place.open(define(handler), { onEvent: (event) => events.push(event) });
     const { id } = await app.send(Job, null);
     for (const name of ['extra', 'go']) await app.signal(id, name);
     await until(() => events.some(({ kind }) => kind === 'signal-discarded'), { interval: 5 });
-    expect(events.filter(({ kind }) => ['unawaited', 'signal-discarded'].includes(kind))).toMatchObject([
-      { kind: 'unawaited', agent: 'work', id },
-      { kind: 'signal-discarded', agent: 'work', type: Job.type, id },
-    ]);
+    expect(events.filter(({ kind }) => kind === 'signal-discarded')).toMatchObject([{ agent: 'work', type: Job.type, id }]);
     const { out } = await runCli(['explain', id, ...place.flags]);
-    expect(JSON.parse(out).steps.map(({ what }) => what)).toEqual(
-      expect.arrayContaining(
-        ['without awaiting "mail"', 'without reading the signal "extra"'].map((text) => expect.stringContaining(text)),
-      ),
+    expect(JSON.parse(out).steps.map(({ what }) => what)).toContainEqual(
+      expect.stringContaining('without reading the signal "extra"'),
     );
   });
 });

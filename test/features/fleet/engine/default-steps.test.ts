@@ -205,6 +205,18 @@ describe('a handler that returns before its operations have ended', () => {
     await ctx.step('send', () => void sent.push(text));
   };
 
+  const loser = async (ctx, sleeps) => {
+    for (let count = 0; count < sleeps; count++) await ctx.sleep(SECOND);
+    await ctx.step('slow', never);
+  };
+
+  it('completes after the other branches of a Promise.all that has failed', async () => {
+    const sent = [];
+    const decline = async (ctx) => await ctx.step('pay', () => fail({ status: 402 }));
+    const handler = (_, ctx) => Promise.all([mail(ctx, sent, 'ada'), decline(ctx)]).catch(() => 'declined');
+    expect(await simulate(define(handler), async (app) => [await call(app), ...sent])).toEqual(['declined', 'Dear ada']);
+  });
+
   it('completes after its steps, and those that they lead to', async () => {
     const sent = [];
     const handler = (_, ctx) => {
@@ -243,6 +255,12 @@ describe('a handler that returns before its operations have ended', () => {
       (ctx) => Promise.race([ctx.step('slow', never), (async () => await ctx.sleep(1))()]),
     ],
     ['a call that has lost a race', (ctx) => Promise.any([ctx.call(Other, null), ctx.sleep(1)])],
+    ['an async function that has lost a race', (ctx) => Promise.race([loser(ctx, 0), ctx.sleep(1)])],
+    ['such a function in Promise.any', (ctx) => Promise.any([loser(ctx, 0), ctx.sleep(1)])],
+    [
+      'such a function that has gone on',
+      async (ctx) => [await Promise.race([loser(ctx, 2), ctx.sleep(1)]), await ctx.sleep(10 * SECOND)],
+    ],
     ['a sleep', (ctx) => void ctx.sleep(HOUR)],
     ['a signal wait', (ctx) => void ctx.waitForSignal('stop').then(() => ctx.step('stop', fail))],
   ])('does not wait for %s', async (_, start) => {

@@ -130,7 +130,7 @@ it('a replay reproduces a failure of ctx.race that the handler has caught', asyn
     return [message, await ctx.waitForSignal('stop')];
   };
   const scenario = async (app, id) => (await app.advance(DAY), await app.signal(id, 'stop', 1), app.result(id));
-  expect(await simulate(handler, scenario)).toEqual(['failure 1', 1]);
+  expect(await simulate(handler, scenario)).toEqual(['failure 5', 1]);
 });
 
 it.each([

@@ -50,6 +50,17 @@ export function isSequential(): boolean {
   return false;
 }
 
+/**
+ * Where the asynchronous stack ends. It ends at a `Promise.all` that has failed, and `elsewhere` at a race that is decided or a
+ * promise that has no single subscriber.
+ */
+export function stackEnd(): 'handler' | 'Promise.all' | 'elsewhere' {
+  const sites = callSites(stackEnd, FRAMES_MAX).filter((site) => site.isAsync());
+  if (sites.some((site) => site.getFunctionName() === skeinHandlerRoot.name)) return 'handler';
+  const last = sites.at(-1);
+  return last?.getPromiseIndex() == null || last.getFunctionName() === 'any' ? 'elsewhere' : 'Promise.all';
+}
+
 /** The name of the built-in function that has called `callee`, such as `race`. */
 export function builtInCaller(callee: AnyFunction): string | null {
   const [site] = callSites(callee, 1);

@@ -121,13 +121,13 @@ export class ResultDelivery {
    * again.
    */
   #deliver(started: StartedOperation, entry: EndedEntry): void {
-    const settle = (resolveOrReject: StartedOperation['resolve'], value: unknown): void => {
+    const settle = (how: 'resolve' | 'reject', value: unknown): void => {
       this.#isDelivering = false;
       if (this.#run.isOver) return;
       this.#awaited.delete(started);
       this.#run.scheduleTick();
       if (started.state === 'abandoned') return;
-      const isRejected = resolveOrReject === started.reject;
+      const isRejected = how === 'reject';
       const received = started.kind === 'signal' && !isRejected ? this.#signals.receive(started, entry, value) : { value };
       if (received === null) return;
 
@@ -146,14 +146,15 @@ export class ResultDelivery {
       if (started.isStored) this.#options.onProgress();
       if (isRejected) this.#run.unawaited.noteRejection(started.promise, value, entry);
       else usesOf(started.promise).settle('fulfilled');
-      resolveOrReject(received.value);
+      this.#run.lostBranches.noteEnd(started);
+      started[how](received.value);
     };
 
     const fail = (error: unknown): void => {
-      if (entry.error !== undefined) return settle(started.reject, error);
+      if (entry.error !== undefined) return settle('reject', error);
       // The log continues after this wait, so an earlier version of the handler accepted the signal and acted on it. The wait
       // cannot start again.
-      if (error instanceof InvalidSignal && this.#run.isBehindLog) return settle(started.reject, asFinal(error.cause as Error));
+      if (error instanceof InvalidSignal && this.#run.isBehindLog) return settle('reject', asFinal(error.cause as Error));
 
       this.#isDelivering = false;
       if (!(error instanceof InvalidSignal)) return this.#run.fail(error, started);
@@ -165,9 +166,9 @@ export class ResultDelivery {
 
     try {
       const value = started.decode(entry, this.#run.log.operations.get(entry.at)!.parts ?? NO_PARTS);
-      if (!(value instanceof Promise)) return settle(started.resolve, value);
+      if (!(value instanceof Promise)) return settle('resolve', value);
       this.#isDelivering = true;
-      value.then((loaded) => settle(started.resolve, loaded), fail);
+      value.then((loaded) => settle('resolve', loaded), fail);
     } catch (error) {
       fail(error);
     }

@@ -54,6 +54,7 @@ export interface ActiveRun {
   readonly lastStarted: StartedOperation | undefined;
   readonly scope: string | undefined;
   readonly unawaited: { noteRejection(promise: Promise<unknown>, error: unknown, entry?: EndedEntry): void };
+  readonly lostBranches: { noteEnd(started: StartedOperation): void };
   readonly isOver: boolean;
   readonly isRelayed: boolean;
   readonly isBehindLog: boolean;
@@ -127,8 +128,10 @@ export interface StartOptions {
 export interface StartedOperation extends Operation {
   readonly begin: BeginOperation;
   readonly decode: DecodeEnding;
-  readonly resolve: (value: unknown) => void;
-  readonly reject: (error: unknown) => void;
+  resolve: (value: unknown) => void;
+  reject: (error: unknown) => void;
+  /** Whether the handler has awaited the async function that awaits it. See `lost-branches.ts`. */
+  wasAwaitedByHandler?: boolean;
   /** A `dormant` signal wait has lost a `Promise.race` and given its signal back. It starts again if it is awaited again. */
   state: 'open' | 'dormant' | 'ended' | 'abandoned';
   /** The item of a `ctx.map` that has started it. */

@@ -9,11 +9,11 @@
  * - `void`: it has to start again.
  * - `dormant`: it is a signal wait that lost a `Promise.race` and gave its signal back.
  *
- * Four helpers deal with parallel code:
+ * These helpers deal with parallel code:
  * - `OperationOrder` assigns positions.
  * - `BranchGuard` keeps branches from taking each other's results and idempotency keys.
  * - `SignalWaits` takes signals back from waits that lost a `Promise.race`.
- * - `UnawaitedWork` finishes what the handler has not waited for.
+ * - `UnawaitedWork` finishes what the handler has not waited for, and `LostBranches` tells that from the losers of races.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { CancelledError } from '../../../../core/kernel/index.ts';
@@ -44,6 +44,7 @@ import type {
 } from './execution-types.ts';
 import { reportFailures } from './failed-operations.ts';
 import { HoldBackTimers } from './hold-back.ts';
+import { LostBranches } from './lost-branches.ts';
 import { checkNamesakes, NAMESAKE_WAIT_MS } from './namesakes.ts';
 import { isUnordered, OperationOrder, type Unordered } from './operation-order.ts';
 import { usesOf } from './operation-promise.ts';
@@ -108,6 +109,7 @@ export class Execution {
   #returned: RunEnd | null = null;
   readonly order: OperationOrder = new OperationOrder(this.log, this.started);
   readonly guard: BranchGuard;
+  readonly lostBranches: LostBranches = new LostBranches(this);
   readonly #signals: SignalWaits = new SignalWaits(this);
   #items: MapItems | undefined;
   readonly #timers: HoldBackTimers;
@@ -313,7 +315,9 @@ export class Execution {
     if (readHash !== undefined) Object.assign(started, { dataHash: readHash, isReadOnly: true });
     this.created.push(started);
 
-    if (this.#admit(started) && this.#isConsistent(started, origin, logged, subject)) this.#continue(started, logged);
+    if (!this.#admit(started) || !this.#isConsistent(started, origin, logged, subject)) return started.promise;
+    this.lostBranches.noteStart(started, branch === null, this.#open.size);
+    this.#continue(started, logged);
     return started.promise;
   }
 
@@ -653,6 +657,7 @@ export class Execution {
   readonly #tick = (): void => {
     this.#isTickPending = false;
     if (this.#replay === null) this.#finishUnawaited();
+    if (this.#unawaited?.isTracing === true) return;
 
     if (this.#results.deliverNext() || this.#end !== null) return;
     if (this.#replay?.isOver === false) return this.#checkReplay();

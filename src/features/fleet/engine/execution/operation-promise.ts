@@ -36,6 +36,8 @@ let isOwnSubscription = false;
 export class PromiseUses {
   /** Whether anything has subscribed to the promise. */
   isUsed = false;
+  /** Whether it has been passed to `Promise.all`, `Promise.race` or one of their kind. */
+  isContestant = false;
   /** Called for each new subscriber, also of a promise that `then` has derived from this one. */
   onUse: (() => void) | null = null;
   #awaits = 0;
@@ -81,7 +83,10 @@ export class PromiseUses {
   addBuiltIn(builtIn: NonNullable<Subscription['builtIn']>, caller: () => string | null): void {
     // A combinator has just read `constructor`, like an `await`.
     const combinator = this.#awaits > 0 ? caller() : null;
-    if (COMBINATORS.has(combinator)) this.#awaits -= 1;
+    if (COMBINATORS.has(combinator)) {
+      this.#awaits -= 1;
+      this.isContestant = true;
+    }
     const resolves = combinator === null ? this.#awaits === 0 : combinator === 'race' || combinator === 'any';
 
     (this.#subscriptions ??= []).push({ builtIn, resolves });

@@ -6,6 +6,7 @@ import { type EndedEntry, type Leftovers, listNames, type Operation } from '../c
 import { callerLocation } from '../source-location.ts';
 import type { ActiveRun, StartedOperation } from './execution-types.ts';
 import { findRethrown } from './failed-operations.ts';
+import { trace } from './lost-branches.ts';
 import { observe, offerToRaces, track, usesOf } from './operation-promise.ts';
 import { warnOnce } from './replay-check.ts';
 import { describeOperation } from './started-operation.ts';
@@ -29,6 +30,7 @@ export class UnawaitedWork {
   /** The promises that were rejected before anything had subscribed to them. */
   readonly #earlyRejections: Rejection[] = [];
   #reviewed = 0;
+  #isTracing = false;
 
   constructor(execution: ActiveRun) {
     this.#execution = execution;
@@ -36,6 +38,11 @@ export class UnawaitedWork {
 
   get unusedFailures(): Rejection[] {
     return this.#earlyRejections.filter(({ promise }) => !usesOf(promise)!.isUsed);
+  }
+
+  /** Set by a `review` that has to be repeated after the microtasks, before any result is delivered. */
+  get isTracing(): boolean {
+    return this.#isTracing;
   }
 
   get isWatching(): boolean {
@@ -55,6 +62,7 @@ export class UnawaitedWork {
   /** Call after the handler's return and after each later turn. Returns whether the message has to wait for anything. */
   review(): boolean {
     const execution = this.#execution;
+    this.#isTracing = false;
     for (const operation of execution.created.slice(this.#reviewed)) {
       if (operation.state === 'ended' || operation.state === 'abandoned') continue;
       if (execution.isRelayed || isUnwanted(operation)) {
@@ -62,14 +70,29 @@ export class UnawaitedWork {
       } else {
         this.#pending.add(operation);
         if (operation.kind !== 'race') execution.noteAwaited(operation);
+        if (operation.wasAwaitedByHandler === true) this.#dropIfLost(operation);
       }
     }
     this.#reviewed = execution.created.length;
+
+    if (this.isTracing) {
+      execution.scheduleTick();
+      return true;
+    }
 
     // The completion of the message cancels everything, so nothing needs to be stored unless the message goes on.
     if (!this.#hasPending) return this.isWatching;
     for (const operation of this.#unwanted.splice(0)) execution.cancel(operation);
     return true;
+  }
+
+  #dropIfLost(operation: StartedOperation): void {
+    trace(operation, (end) => {
+      if (end !== 'elsewhere') return;
+      this.#pending.delete(operation);
+      this.#unwanted.push(operation);
+    });
+    this.#isTracing = true;
   }
 
   /** The failure may reject an async function that nothing awaits, for which Node would end the process. It fails the message instead. */

@@ -61,13 +61,15 @@ export function pauseBeforeRetry(
   policy: RetryPolicy,
   earlier: Pick<LoggedOperation, 'failures' | 'outage'> | undefined,
   { isFinal, isOutage, retryAfterMs }: StoredError,
+  now = 0,
 ): number | null {
   if (isFinal === true) return null;
-  const { failures = 0, outage = { failures: 0, since: 0, until: 0 } } = earlier ?? {};
+  const { failures = 0, outage = { failures: 0, since: now, until: now } } = earlier ?? {};
   const failed = {
     failures,
     outageFailures: outage.failures,
-    outageMs: isOutage === true ? outage.until - outage.since : null,
+    // The circuit breaker may have held this attempt back, and the clock may have been set back.
+    outageMs: isOutage === true ? Math.max(now, outage.until) - outage.since : null,
     retryAfterMs: retryAfterMs ?? null,
   };
   const next = nextAttempt(policy, failed, 0, seededRandom(`${idempotencyKey} ${failures}`));

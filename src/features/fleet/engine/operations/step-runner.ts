@@ -444,7 +444,7 @@ export class StepRunner {
   ): void {
     const { execution } = this.#options;
     const chars = JSON.stringify(error).length;
-    const ms = pauseBeforeRetry(idempotencyKey, retries.policy, logged, error);
+    const ms = pauseBeforeRetry(idempotencyKey, retries.policy, logged, error, this.#options.environment().now());
     if (ms === null) {
       const final = isRetriedSeparately === true ? error : ({ ...error, isExhausted: true } as const);
       return void execution.send({ do: 'store', ...attempt, error: final }, chars);
