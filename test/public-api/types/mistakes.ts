@@ -6,6 +6,7 @@ import {
   connectFleet,
   type Contract,
   defineContract,
+  type StepResult,
   fleet,
   type FleetDefinition,
   type RunningFleet,
@@ -32,7 +33,7 @@ defineContract(String(Date.now()), order, { orderingKey: String(Date.now()) });
 export const keyed = <S extends TSchema>(name: string, schema: S) => defineContract(name, schema, { orderingKey: 'customer' });
 export const ofZod = <S extends z.ZodType>(name: string, schema: S) => defineContract(name, schema, { orderingKey: 'customer' });
 
-const anyStep = <M, T>(ctx: AgentContext<M>, run: () => T): Promise<T> => ctx.step('any', run);
+const anyStep = <M, T>(ctx: AgentContext<M>, run: () => T): Promise<StepResult<T>> => ctx.step('any', run);
 const clerk = agent('clerk', { offers: [Order], inputs: [Refund], state: new Map<string, Date>() }, async (_, ctx) => {
   const at: Date = await anyStep(ctx, () => new Date());
   ctx.setState(new Map([...ctx.state, ['last', at]]));
