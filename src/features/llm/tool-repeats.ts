@@ -166,8 +166,9 @@ function findGuard(
   idempotencyKey: string,
 ): Guard | undefined {
   const execution = runServices(ctx)?.execution;
-  if (execution === undefined || call.isApproved !== true || (hasOwnRetries(options) && options.maxAttempts !== 1))
+  if (execution === undefined || call.isApproved !== true || (hasOwnRetries(options) && options.maxAttempts !== 1)) {
     return undefined;
+  }
   return { execution, prefix: `skein: tool ${sha256Hex(idempotencyKey).slice(0, 16)} ` };
 }
 

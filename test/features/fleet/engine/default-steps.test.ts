@@ -223,7 +223,7 @@ describe('a handler that returns before its operations have ended', () => {
       for (const name of ['ada', 'bo']) void mail(ctx, sent, name);
       return 'mailed';
     };
-    expect(await simulate(define(handler), async (app) => [await call(app), ...sent.toSorted()])).toEqual([
+    expect(await simulate(define(handler), async (app) => [await call(app), ...sent.map(String).toSorted()])).toEqual([
       'mailed',
       'Dear ada',
       'Dear bo',

@@ -202,7 +202,8 @@ it.each(shapes)('gives each signal to %s in %s, if it arrives during a race', as
 
 it('keeps a signal from a wait that an async function has beaten', async () => {
   const race = (ctx, promise) => Promise.race([promise, (async () => void (await ctx.sleep(DAY)))()]);
-  expect([...(await play(rounds(wait, race, false), SIGNALS))].toSorted()).toEqual([...'abcd']);
+  const received = String(await play(rounds(wait, race, false), SIGNALS));
+  expect(received.split('').toSorted()).toEqual(['a', 'b', 'c', 'd']);
 });
 
 it('keeps a signal from a lost wait inside an item of ctx.map', async () => {

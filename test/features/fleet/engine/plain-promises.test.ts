@@ -134,7 +134,7 @@ async function compare(seed) {
     const unsent = new Set(expected.signals);
     for (let round = 0; round < 200 && (await app.isPending(id)); round++) {
       for (const name of unsent) {
-        if (name.startsWith('late') && !done.has(`ask for ${name}`)) continue;
+        if (name.startsWith('late') && !done.has(`ask for ${String(name)}`)) continue;
         unsent.delete(name);
         await app.signal(id, name, name, name);
       }

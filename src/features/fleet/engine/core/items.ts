@@ -248,6 +248,12 @@ export class Item {
     return this.failures - (this.record.before ?? 0);
   }
 
+  /** The failures for which an open circuit breaker holds its next run back. */
+  get breakerFailures(): number {
+    const { isRetryDue, stepFailures = 0 } = this.record;
+    return this.recentFailures + (isRetryDue === true ? stepFailures : 0);
+  }
+
   /** The trace context for what it emits and calls, and for its log entries. */
   get trace(): TraceContext {
     return this.record.trace === undefined ? pickTraceContext(this.message ?? NO_TRACE) : unpackTrace(this.record.trace);

@@ -330,8 +330,7 @@ export class Workload implements Lifecycle {
     if (record.crashes !== undefined) this.suspects.add(item);
     else if (record.compensating === true) this.queueFor(item).queueCompensation(item.key);
     else if (record.wait === 'resumed') this.queueFor(item).resume(item.key);
-    else
-      this.queueFor(item).requeue(item.key, item.recentFailures + (record.isRetryDue === true ? (record.stepFailures ?? 0) : 0));
+    else this.queueFor(item).requeue(item.key, item.breakerFailures);
   }
 
   /** Removes an item that is not running from the queues, timers and permits that would start it. */

@@ -152,8 +152,9 @@ export class OperationOrder {
   /** Whether an earlier run has stored an operation that now has a tag without one, as before its code had a `key`. */
   #isStoredUntagged(isSame: (logged: LoggedOperation | undefined) => logged is LoggedOperation, tag: string): boolean {
     const untagged = this.#findUnclaimed((logged) => isSame(logged) && logged.tag === undefined);
-    if (untagged === undefined || this.#findUnclaimed((logged) => isSame(logged) && logged.tag === tag) !== undefined)
+    if (untagged === undefined || this.#findUnclaimed((logged) => isSame(logged) && logged.tag === tag) !== undefined) {
       return false;
+    }
     // Otherwise it follows a tagged one, and belongs to that one's branch.
     return [...this.#log.operations.values()].find(isSame)?.tag === undefined;
   }

@@ -134,7 +134,7 @@ export class OperationPromise<T> extends Promise<T> {
   readonly uses: PromiseUses = new PromiseUses();
 
   static {
-    Object.defineProperty(OperationPromise.prototype, 'constructor', {
+    void Object.defineProperty(OperationPromise.prototype, 'constructor', {
       get(this: unknown): PromiseConstructor {
         if (!isOwnSubscription) usesOf(this)?.noteAwait();
         return Promise;
