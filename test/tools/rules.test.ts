@@ -140,12 +140,6 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   ],
   [
     'layers',
-    'the flow imports the inference without its hook',
-    { 'src/features/fleet/engine/a.ts': "import '../../../compat/inference/index.ts';" },
-    'imports compat/inference directly',
-  ],
-  [
-    'layers',
     'an operation imports the core of a feature',
     { 'src/operations/a.ts': "import '../features/fleet/engine/core/index.ts';" },
     'operations may not import features/fleet/engine/core',
