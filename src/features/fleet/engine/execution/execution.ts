@@ -105,7 +105,7 @@ export class Execution {
    * nothing.
    */
   #replay: { readonly onCaughtUp: () => void; readonly end: (end: RunEnd | null) => void; isOver: boolean } | null = null;
-  /** Set once the handler has returned, while the work that it has not awaited may go on. */
+  /** Set once the handler has returned, while the work that it has not awaited may continue. */
   #returned: RunEnd | null = null;
   readonly order: OperationOrder = new OperationOrder(this.log, this.started);
   readonly guard: BranchGuard;
@@ -415,7 +415,7 @@ export class Execution {
     if (this.#replay === null) this.#stopWithError(error);
   }
 
-  /** The handler goes on although it is suspended, because it has waited for I/O outside steps. It has to run again. */
+  /** The handler is still running although it is suspended, because it waited for I/O outside steps. It has to run again. */
   #wake(): void {
     if (this.#end?.is !== 'suspended' || !this.#mayWake || !this.order.followsIo) return;
     this.#mayWake = false;
@@ -451,7 +451,7 @@ export class Execution {
     return this.send({ do: 'abandon', ...operationIdentity(started), ...(mayRepeat && { mayRepeat }) });
   }
 
-  /** Ends an operation that the handler has left behind, while other work goes on. */
+  /** Ends an operation that the handler no longer awaits, while other work continues. */
   cancel(started: StartedOperation): void {
     if (started.state !== 'open' && started.state !== 'dormant') return;
     if (hasEffect(started)) return void this.abandon(started, false);

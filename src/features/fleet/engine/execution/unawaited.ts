@@ -80,7 +80,7 @@ export class UnawaitedWork {
       return true;
     }
 
-    // The completion of the message cancels everything, so nothing needs to be stored unless the message goes on.
+    // The completion of the message cancels everything, so nothing needs to be stored unless the message stays open.
     if (!this.#hasPending) return this.isWatching;
     for (const operation of this.#unwanted.splice(0)) execution.cancel(operation);
     return true;

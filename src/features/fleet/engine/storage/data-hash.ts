@@ -59,7 +59,7 @@ function findGiven(data: Json): Json | undefined {
   }
 }
 
-/** What an earlier version of the contract may have made of the same given data, the likeliest first. */
+/** The values that the user's contract may have parsed from the same input before a deploy, the likeliest first. */
 function* earlierForms(data: Json): Generator<Json> {
   yield data;
   const given = findGiven(data);
