@@ -7,6 +7,7 @@ import { dirname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import { hostAddress } from '../../../platform/host-address.ts';
+import { CrashIsolation } from '../cluster/crash-isolation.ts';
 import { RunningSteps } from '../engine/operations/running-steps.ts';
 import type { OpenHost } from '../../../platform/open-host.ts';
 import { Metrics } from '../../../runtime/embedded/index.ts';
@@ -168,6 +169,7 @@ export async function startPartitions(
   const limits = new NodeLimits(takeRate, services.pausedUntil);
   const openPartitions = new Set<OpenPartition>();
   const runningSteps = new RunningSteps();
+  const isolation = new CrashIsolation();
 
   // Each open partition has its own `Metrics`, dropped when it closes. Otherwise the node would keep reporting the gauges of
   // every partition that it has ever owned.
@@ -213,7 +215,7 @@ export async function startPartitions(
         telemetry: metrics,
         confirmReservation: budgets?.confirm,
         isHeld: () => lease.isHeld(),
-        isolate: (run) => lease.isolate(run),
+        isolate: (run) => isolation.run(run, lease),
         runningSteps,
       },
     });

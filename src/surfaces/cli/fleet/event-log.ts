@@ -137,7 +137,11 @@ function formatEvent(event: Parameters<EventLog>[0]): Line | null {
     default: {
       const { kind, agent, type, correlation, attempt, detail, step } = event;
       const level =
-        kind === 'dead-letter' ? 'error' : ['failed', 'paused', 'signal-discarded', 'duplicate'].includes(kind) ? 'warn' : 'info';
+        kind === 'dead-letter'
+          ? 'error'
+          : ['failed', 'paused', 'signal-discarded', 'duplicate', 'too-late'].includes(kind)
+            ? 'warn'
+            : 'info';
       if (level === 'info' && agent.startsWith('skein-')) return null;
       const what =
         kind === 'failed' ? `failed attempt ${attempt}` : kind === 'dead-letter' ? 'is a dead letter (skein dlq)' : kind;

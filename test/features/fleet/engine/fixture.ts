@@ -5,7 +5,10 @@ import { fleet } from '../../../../src/features/fleet/definition.ts';
 import type { FleetOptions, RunningFleet } from '../../../../src/features/fleet/types.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 
-export function flowHome(): { home: string; open: (options: Omit<FleetOptions, 'name'>) => Promise<RunningFleet> } {
+export function flowHome(): {
+  home: string;
+  open: (options: Omit<FleetOptions, 'name'>, openOptions?: object) => Promise<RunningFleet>;
+} {
   const home = temporaryDirectory('durable');
   const flows: RunningFleet[] = [];
   onTestFinished(async () => {
@@ -13,8 +16,8 @@ export function flowHome(): { home: string; open: (options: Omit<FleetOptions, '
   });
   return {
     home,
-    async open(options) {
-      flows.push(await fleet({ name: 'test', ...options }).open({ home }));
+    async open(options, openOptions) {
+      flows.push(await fleet({ name: 'test', ...options }).open({ home, ...openOptions }));
       return flows.at(-1)!;
     },
   };

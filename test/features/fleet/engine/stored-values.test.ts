@@ -119,7 +119,11 @@ describe('stored state', () => {
 
 describe('a call that was stored before a deploy', () => {
   /** Each version has the schemas of the call's `data` and `result`, and what the handler `sends`. */
-  async function deploy(before, after, { call = (ctx, Quote, data) => ctx.call(Quote, data), between = (_home) => {} } = {}) {
+  async function deploy(
+    before,
+    after,
+    { call = (ctx, Quote, data) => ctx.call(Quote, data), between = (_home) => {}, strictReplay } = {},
+  ) {
     const { open, home } = flowHome();
     const start = ({ data = z.any(), result = z.any(), sends = {} }) => {
       const Quote = defineContract('quote', data, { result });
@@ -128,7 +132,7 @@ describe('a call that was stored before a deploy', () => {
         await ctx.waitForSignal('go');
         return quote;
       };
-      return open({ agents: [work(handler), agent('quote', { offers: [Quote] }, () => ({ usd: 4 }))] });
+      return open({ agents: [work(handler), agent('quote', { offers: [Quote] }, () => ({ usd: 4 }))], strictReplay });
     };
     const first = await start(before);
     const { id } = await first.send(Job, null);
@@ -142,6 +146,9 @@ describe('a call that was stored before a deploy', () => {
   const Item = z.object({ item: z.string(), count: z.number().default(1) });
   const Priced = Item.extend({ currency: z.string().default('usd') });
   const sends = { item: 'tea' };
+  /** Leaves the hash as an earlier release wrote it. */
+  const shorten = (home) =>
+    rewriteRecords(home, '"dataHash"', `json_set(value, '$.dataHash', substr(value ->> '$.dataHash', 1, 8))`);
   const callAll = (ctx, Quote, data) => ctx.callAll(Quote, [data, data]).then(([first]) => first);
 
   it.each([
@@ -158,10 +165,30 @@ describe('a call that was stored before a deploy', () => {
     ['call', undefined],
     ['callAll', callAll],
   ])('matches the hash of a %s that an earlier release stored, despite a new default', async (_, call) => {
-    const shorten = (home) =>
-      rewriteRecords(home, '"dataHash"', `json_set(value, '$.dataHash', substr(value ->> '$.dataHash', 1, 8))`);
     const before = { data: Item, sends: { ...sends, note: 'dropped' } };
     expect(await deploy(before, { data: Priced }, { call, between: shorten })).toEqual({ usd: 4 });
+  });
+
+  it.each([
+    ['random', () => crypto.randomUUID()],
+    ['time', () => new Date().toISOString()],
+  ])('continues if an earlier release stored it with a %s default', async (_, fill) => {
+    const data = Item.extend({ id: z.string().default(fill) });
+    expect(await deploy({ data, sends }, {}, { between: shorten })).toEqual({ usd: 4 });
+  });
+
+  it.each([
+    ['no default applies', { count: 1 }, undefined],
+    ['the fleet sets strictReplay', {}, true],
+  ])('fails the message for other data than an earlier release stored, if %s', async (_, fields, strictReplay) => {
+    const before = { data: Item, sends: { ...sends, ...fields } };
+    const after = { sends: { item: 'laptop', ...fields } };
+    expect(await deploy(before, after, { between: shorten, strictReplay })).toContain('with other data than it was stored with');
+  });
+
+  it('fails the message for another value if the contract has gained its first default', async () => {
+    const before = { data: z.object({ item: z.string() }), sends };
+    expect(await deploy(before, { data: Item, sends: { item: 'laptop' } })).toContain('with other data than it was stored with');
   });
 
   it.each([

@@ -38,10 +38,11 @@ import type { FlowServices } from '../execution/run-services.ts';
 import type { RunningSteps } from '../operations/running-steps.ts';
 import { joinSlices } from '../storage/thread-queries.ts';
 import type { HandlerServices } from '../execution/context-services.ts';
+import type { Isolate } from '../execution/run-services.ts';
 
 const WARNINGS_REMEMBERED = 1_000;
 
-const REPORTS_DROP: ReadonlySet<FlowEvent['kind']> = new Set(['signal-discarded', 'duplicate']);
+const REPORTS_DROP: ReadonlySet<FlowEvent['kind']> = new Set(['signal-discarded', 'duplicate', 'too-late']);
 
 const IN_FLIGHT_MAX = 4_096; // running handlers per host, for all agents together
 const OUTPUT_CONCURRENCY = 8;
@@ -77,11 +78,8 @@ export interface FlowInternals {
    * nothing more is committed.
    */
   readonly isHeld?: (() => boolean) | undefined;
-  /**
-   * Runs the handler of a message that is suspected of having crashed the process. Only one partition of the process runs such
-   * handlers at a time.
-   */
-  readonly isolate?: (<T>(run: () => Promise<T>) => Promise<T>) | undefined;
+  /** In a cluster: starts a handler once that cannot confuse the search for a message that crashes the process. */
+  readonly isolate?: Isolate | undefined;
   /** In a cluster: the steps that run on this node. */
   readonly runningSteps?: RunningSteps | undefined;
 }
@@ -118,7 +116,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
 
   const allContracts = [...plan.inputs, ...plan.outputs, ...plan.agents.flatMap((one) => [...one.inputs, ...one.outputs])];
   const replayRules = {
-    isStrict: options.strictReplay !== false,
+    strictReplay: options.strictReplay,
     errorClasses: options.errors ?? [],
     encryptedFields: [...new Set(allContracts.flatMap(({ encrypted }) => encrypted ?? []))],
     observer: options.replayObserver,

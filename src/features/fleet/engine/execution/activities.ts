@@ -8,7 +8,6 @@
  * - After a failed commit the host *reloads* the actor from its records. Runs that have already started keep executing.
  * - A *stream writer* stores the chunks that a handler streams to clients.
  */
-import { once } from 'node:events';
 import type { RefusedInput } from '../../../../core/host/index.ts';
 import { isUnnumberedRun } from '../../../../migrations/features/fleet/engine/unnumbered-runs.ts';
 import { HighChurnMap } from '../../../../core/kernel/index.ts';
@@ -42,7 +41,7 @@ import { type FlowPort, readAll } from '../port.ts';
 import { Closers } from './closers.ts';
 import type { HandlerServices } from './context-services.ts';
 import { createAgentRuntime } from './run-handler.ts';
-import type { FlowServices, RunIo, SuspendedRun } from './run-services.ts';
+import type { FlowServices, Isolate, RunIo, SuspendedRun } from './run-services.ts';
 import { LetterUpkeep } from '../storage/letter-upkeep.ts';
 import { StreamWriters } from '../streams/stream-writer.ts';
 import { RunTrace } from '../inspection/tracing.ts';
@@ -86,11 +85,7 @@ interface Hooks extends Pick<FlowServices, 'holds' | 'findRecipient' | 'readThre
   readonly confirmReservation?: ((agent: FlowAgent, ceiling?: Spend) => Promise<boolean>) | undefined;
   /** In a cluster: whether this node still holds the partition's lease. */
   readonly isHeld?: (() => boolean) | undefined;
-  /**
-   * In a cluster: runs a handler whose message is suspected of crashing the process. It holds a node-wide lock, so that only one
-   * partition runs suspects at a time and a crash can be attributed.
-   */
-  readonly isolate?: (<T>(run: () => Promise<T>) => Promise<T>) | undefined;
+  readonly isolate?: Isolate | undefined;
 }
 
 type SharedServices = Omit<
@@ -318,16 +313,21 @@ export class FlowActivities {
       const start = (): Promise<RunOutcome> =>
         trace === null ? run(payload, io, flow) : trace.run(() => run(payload, io, flow), link, io.signal);
       try {
-        if (payload.isSuspect !== true || this.#isolate === undefined) return await start();
-        const { running } = await this.#isolate(async () => {
-          io.signal.throwIfAborted();
-          const started = start();
-          // Other partitions wait for the lock. Release it at the first stored step, which clears the suspect, and when the
-          // handler is aborted, even if it ignores the signal and keeps running.
-          await Promise.race([started.catch(() => {}), once(io.signal, 'abort'), progress?.promise]);
-          return { running: started };
+        // A system agent runs no user code, and other handlers wait for it.
+        if (this.#isolate === undefined || isSystemAgent(plan.name)) return await start();
+        let isStopped = false;
+        return await this.#isolate({
+          signal: io.signal,
+          suspect: progress && { isBlamed: payload.isBlamed === true, cleared: progress.promise },
+          stopTimeLimit: () => {
+            isStopped = true;
+            io.renew?.(Infinity);
+          },
+          start: () => {
+            if (isStopped) io.renew?.(plan.timeoutMs);
+            return start();
+          },
         });
-        return await running;
       } finally {
         if (thisRun.isNewest) this.#newest.delete(key);
         this.#cancelled.delete(key);

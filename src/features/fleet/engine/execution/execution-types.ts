@@ -92,6 +92,8 @@ export interface ExecutionOptions {
   readonly replayCheck: { check(started: StartedOperation, logged: LoggedOperation | undefined, subject: unknown): Error | null };
   /** Called when a result or a pause has arrived, and when a stored result is replayed. */
   readonly onProgress: () => void;
+  /** Called with an operation that starts after the message is complete, and therefore cannot run. */
+  readonly onLateWork: (what: string) => void;
 }
 
 /**

@@ -50,7 +50,7 @@ import { isUnordered, OperationOrder, type Unordered } from './operation-order.t
 import { usesOf } from './operation-promise.ts';
 import { SignalWaits } from './signal-waits.ts';
 import { createOperation, describeOperation, hasEffect, mismatchEnd } from './started-operation.ts';
-import { UnawaitedWork, warnOfDropped } from './unawaited.ts';
+import { UnawaitedWork } from './unawaited.ts';
 
 /** How many of a suspended run's waits are listed in the ledger. */
 const AUDITED_WAITS_MAX = 8;
@@ -297,7 +297,7 @@ export class Execution {
     const owner = this.items.current;
     const { branch = owner === undefined ? currentBranch() : null } = options;
     if (this.#end !== null) this.#wake();
-    if (this.#end?.is === 'returned' && this.#replay === null) warnOfDropped(this.#options.handler, { kind, name });
+    if (this.#end?.is === 'returned' && this.#replay === null) this.#options.onLateWork(describeOperation({ kind, name }));
 
     const isLive = this.#end === null && position === undefined;
     const origin = isLive ? this.guard.findOrigin({ kind, name }, branch, identity) : ORDERED;

@@ -3,6 +3,7 @@
  * have called it. A simulation adds further comparisons through `ReplayObserver`.
  */
 import { type Json, NonDeterminismError } from '../../../../core/kernel/index.ts';
+import { mayDifferByDefault } from '../../../../migrations/features/fleet/engine/hashed-defaults.ts';
 import type { AgentContext } from '../definition/context.ts';
 import type { AgentPayload, EndedEntry, Ending, FlowAgent, LoggedOperation } from '../core/index.ts';
 import { type ErrorClass, errorFrom } from '../failures.ts';
@@ -14,7 +15,7 @@ export { withGivenData } from '../storage/data-hash.ts';
 
 /** How a flow checks replays, and rebuilds stored errors. */
 export interface ReplayRules {
-  readonly isStrict: boolean;
+  readonly strictReplay: boolean | undefined;
   /** The names of the fields that the flow's contracts list as `encrypted`. */
   readonly encryptedFields: readonly string[];
   readonly errorClasses: readonly ErrorClass[];
@@ -29,7 +30,7 @@ export interface ReplayOptions {
 
 /** The rules of a run's flow, or without a host those of its options. */
 export function replayRules({ flow, io }: { flow: { replayRules: ReplayRules } | undefined; io: ReplayOptions }): ReplayRules {
-  return flow?.replayRules ?? { isStrict: io.strictReplay !== false, encryptedFields: [], errorClasses: io.errors ?? [] };
+  return flow?.replayRules ?? { strictReplay: io.strictReplay, encryptedFields: [], errorClasses: io.errors ?? [] };
 }
 
 /**
@@ -95,10 +96,12 @@ export class ReplayCheck {
     // An operation that starts again may have new data, unless it is a `callAll` that keeps some results.
     if (logged?.dataHash === undefined || !(isSent || logged.parts !== undefined)) return null;
     if (logged.kind !== started.kind || logged.name !== started.name) return null;
-    return matchesHash(subject as Json, idempotencyKey, logged.dataHash) ? null : this.#report(started);
+    if (matchesHash(subject as Json, idempotencyKey, logged.dataHash)) return null;
+    const isStrict = this.#rules.strictReplay ?? !mayDifferByDefault(subject as Json, logged.dataHash);
+    return this.#report(started, isStrict);
   }
 
-  #report({ kind, name }: StartedOperation): Error | null {
+  #report({ kind, name }: StartedOperation, isStrict: boolean): Error | null {
     const { plan, handler, payload } = this.#run;
     const location = callerLocation();
     const operation = kind === 'step' ? JSON.stringify(name) : `${kind} ${JSON.stringify(name)}`;
@@ -107,7 +110,7 @@ export class ReplayCheck {
 
     this.#rules.observer?.onDifference(`${problem}; ${advice}`);
     // A cancelled message is replayed only to find its compensations, which have to run in any case.
-    if (this.#rules.isStrict && payload.compensating !== true) {
+    if (isStrict && payload.compensating !== true) {
       return new NonDeterminismError(
         `NonDeterminismError: ${problem}; ${advice}, and retry the dead letter, with --from ${JSON.stringify(name)} to send the new data`,
       );

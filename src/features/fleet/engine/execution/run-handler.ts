@@ -175,6 +175,8 @@ class HandlerRun implements SuspendedRun {
   readonly #state: HandlerState;
   readonly #spending: RunSpending;
   #randomCount = 0;
+  /** Set once the outcome has taken the emitted messages and the state. */
+  #isComplete = false;
   /**
    * Whether the handler has read `ctx.signal`. A suspension aborts that signal, so the handler cannot then continue in memory.
    */
@@ -217,6 +219,7 @@ class HandlerRun implements SuspendedRun {
       pause,
       replayCheck: this.#replayCheck,
       onProgress,
+      onLateWork: (what) => this.#reportLateWork(what),
     });
     this.#execution = execution;
 
@@ -373,7 +376,8 @@ class HandlerRun implements SuspendedRun {
     const emit = (contract: Contract, value: unknown, options?: EmitOptions): void => this.#emit(contract, value, options);
     const setState = (value: unknown): void => {
       operations.steps.rejectInsideStep('setState');
-      this.#state.set(value);
+      if (this.#isComplete) this.#reportLateWork('setState');
+      else this.#state.set(value);
     };
     const step: AgentContext['step'] = (name, run, options) =>
       operations.step(name, isReplay ? (): never => notRecorded(name) : run, options) as never;
@@ -466,6 +470,13 @@ class HandlerRun implements SuspendedRun {
     return this.#completeContext({ ...fields }, signal);
   }
 
+  /** Code that waits for I/O outside steps is invisible, so a message completes without it unless the handler awaits it. */
+  #reportLateWork(what: string): void {
+    const { message, attempt } = this.#payload;
+    const subject = { agent: this.#plan.name, type: message.type, id: message.id, correlation: message.correlation, attempt };
+    this.#link.request({ do: 'too-late', subject, what }, 0).catch(() => {}); // the fleet has closed
+  }
+
   #currentPlace(): string {
     const { tool, running } = this.#execution.items;
     return tool === undefined ? (running?.id ?? currentBranch() ?? '') : placeInTool(tool, currentBranch());
@@ -509,6 +520,7 @@ class HandlerRun implements SuspendedRun {
     const { name, outputs } = this.#plan;
     this.#operations.steps.rejectInsideStep('emit');
     checkArgument('emit', 'contract', contract, aContract);
+    if (this.#isComplete) return this.#reportLateWork(`emit ${JSON.stringify(contract.type)}`);
     const declared = outputs.find(({ type }) => type === contract.type);
     if (declared === undefined) throw new InvalidDataError(findUndeclared(this.#plan, contract.type)!);
     const accepted = acceptPayload(data, `the ${contract.type} emitted by ${name}`, declared);
@@ -562,6 +574,7 @@ class HandlerRun implements SuspendedRun {
     const { blobs, flow, io } = this.#environment;
     const { name } = this.#plan;
     const result = this.#acceptResult(returned);
+    this.#isComplete = true;
 
     let emitted: Emitted[] = [];
     for (const { contract, data, ...delivery } of this.#emitted.splice(0)) {

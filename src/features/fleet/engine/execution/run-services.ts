@@ -39,6 +39,18 @@ export interface RunIo {
   readonly strictReplay?: boolean | undefined;
 }
 
+/** A run that is about to start on a node of a cluster. */
+export interface IsolatedRun<T> {
+  readonly signal: AbortSignal;
+  /** Set if its message is suspected of crashing the process. `cleared` resolves when it has stored a step. */
+  readonly suspect: { readonly isBlamed: boolean; readonly cleared: Promise<void> } | undefined;
+  /** Call before waiting. The time limit restarts with `start`. */
+  stopTimeLimit(): void;
+  start(): Promise<T>;
+}
+
+export type Isolate = <T>(run: IsolatedRun<T>) => Promise<T>;
+
 /** What a flow provides for one run. */
 export interface FlowServices {
   /** The agent's plan within this flow. */

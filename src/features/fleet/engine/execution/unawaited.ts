@@ -2,14 +2,11 @@
  * Finishes what a handler has left behind when it returns. The message completes only after its open steps and calls, and those that
  * they lead to, and fails with one whose error nothing has handled. The losers of races, sleeps and signal waits are cancelled.
  */
-import { type EndedEntry, type Leftovers, listNames, type Operation } from '../core/index.ts';
-import { callerLocation } from '../source-location.ts';
+import { type EndedEntry, type Leftovers, listNames } from '../core/index.ts';
 import type { ActiveRun, StartedOperation } from './execution-types.ts';
 import { findRethrown } from './failed-operations.ts';
 import { trace } from './lost-branches.ts';
 import { observe, offerToRaces, track, usesOf } from './operation-promise.ts';
-import { warnOnce } from './replay-check.ts';
-import { describeOperation } from './started-operation.ts';
 
 /** How many open signal waits the actor checks. An outcome has to stay small, and a new wait takes precedence over older ones. */
 const WAITS_MAX = 256;
@@ -120,14 +117,6 @@ export function guardMethod<T>(execution: ActiveRun, promise: Promise<T>): Promi
   if (usesOf(promise) !== undefined) return promise;
   const guarded = track(promise, (error) => execution.unawaited.noteRejection(guarded, error));
   return guarded;
-}
-
-/** Code that waits for I/O outside steps is invisible, so the message has completed without the operation that follows it. */
-export function warnOfDropped(handler: object, operation: Pick<Operation, 'kind' | 'name'>): void {
-  const location = callerLocation();
-  if (location === null) return;
-  const problem = `${describeOperation(operation)} did not run, because the handler had returned; await the code that starts it`;
-  warnOnce(handler, location, `${location}: ${problem}`);
 }
 
 /** Describes the signals that a run has not read, for the flow actor. Returns undefined if there can be none. */

@@ -6,16 +6,14 @@
  * names follow the hash as a JSON array. A replay leaves out the same fields, whichever are encrypted by then.
  *
  * The data is hashed as its contract has parsed it. But a default is not the handler's choice: a deploy may add or change it, and
- * it may be the time or a random id. So the array may also have `=` and a second hash, of the data as the handler gave it.
+ * it may be the time or a random id. So the array ends with `=`, followed by a second hash if the handler gave other data.
  */
 import { hash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import { copyJson, getField, isPlainObject, type Json, jsonPointer } from '../../../../core/kernel/index.ts';
+import { copyJson, type Json } from '../../../../core/kernel/index.ts';
 
 const HASH_CHARS = 8; // 48 bits
 const SECOND_HASH_PREFIX = '=';
-/** How many combinations of defaults are tried as those that a contract has gained. */
-const COMBINATIONS_MAX = 256;
 
 const givenData = new WeakMap<object, unknown>();
 
@@ -33,19 +31,29 @@ export function hashData(data: Json, salt: string, encryptedFields: readonly str
   const omitted = new Set<string>();
   const first = digest(data, salt, encryptedFields, omitted);
   const given = findGiven(data);
-  const second = given === undefined ? [] : [SECOND_HASH_PREFIX + digest(given, salt, encryptedFields, omitted)];
-  const notes = [...[...omitted].toSorted(), ...second];
-  return notes.length === 0 ? first : first + JSON.stringify(notes);
+  const second = given === undefined ? '' : digest(given, salt, encryptedFields, omitted);
+  return first + JSON.stringify([...[...omitted].toSorted(), SECOND_HASH_PREFIX + second]);
 }
 
 export function matchesHash(data: Json, salt: string, stored: string): boolean {
+  const { omitted, givenHash } = readNotes(stored);
+  const matches = (form: Json | undefined): boolean => {
+    const found = form === undefined ? null : digest(form, salt, omitted);
+    return found === stored.slice(0, HASH_CHARS) || found === givenHash;
+  };
+  return matches(data) || matches(findGiven(data));
+}
+
+/** What follows a stored hash. */
+export function readNotes(stored: string): { readonly omitted: string[]; readonly givenHash: string | undefined } {
   const notes = stored.length > HASH_CHARS ? (JSON.parse(stored.slice(HASH_CHARS)) as string[]) : [];
-  const omitted = notes.filter((note) => !note.startsWith(SECOND_HASH_PREFIX));
-  for (const form of earlierForms(data)) {
-    const found = digest(form, salt, omitted);
-    if (stored.startsWith(found) || notes.includes(SECOND_HASH_PREFIX + found)) return true;
-  }
-  return false;
+  const last = notes.at(-1)?.startsWith(SECOND_HASH_PREFIX) === true ? notes.pop() : undefined;
+  return { omitted: notes, givenHash: last?.slice(SECOND_HASH_PREFIX.length) };
+}
+
+/** Whether the contract has changed what the handler gave, as by filling in a default. */
+export function hasDefaults(data: Json): boolean {
+  return findGiven(data) !== undefined;
 }
 
 /** The data as the handler gave it, if the contract has changed it. */
@@ -57,44 +65,6 @@ function findGiven(data: Json): Json | undefined {
   } catch {
     return undefined; // it is larger than what the contract has left of it
   }
-}
-
-/** The values that the user's contract may have parsed from the same input before a deploy, the likeliest first. */
-function* earlierForms(data: Json): Generator<Json> {
-  yield data;
-  const given = findGiven(data);
-  if (given === undefined) return;
-  yield given;
-
-  // Any of the defaults may be new. Smaller combinations come first.
-  const found = new Set<string>();
-  withoutDefaults(data, given, (path) => found.add(path).has(path));
-  const defaults = [...found];
-  const combinations: number[][] = [[]];
-  for (const combination of combinations) {
-    for (let next = (combination.at(-1) ?? -1) + 1; next < defaults.length; next++) {
-      const gained = [...combination, next];
-      if (combinations.push(gained) > COMBINATIONS_MAX) return;
-      yield withoutDefaults(data, given, (path) => gained.includes(defaults.indexOf(path)));
-    }
-  }
-}
-
-/** Copies `parsed` without the fields that `given` lacks and `isDropped` selects. The items of an array share their path. */
-function withoutDefaults(parsed: Json, given: unknown, isDropped: (path: string) => boolean, path = ''): Json {
-  if (Array.isArray(parsed) && Array.isArray(given) && parsed.length === given.length) {
-    return parsed.map((item: Json, index) => withoutDefaults(item, given[index], isDropped, `${path}/*`));
-  }
-  if (!isPlainObject(parsed) || !isPlainObject(given)) return parsed;
-
-  const fields: [string, Json][] = [];
-  for (const [key, value] of Object.entries(parsed as Record<string, Json>)) {
-    const fieldPath = path + jsonPointer([key]);
-    const givenValue = getField(given, key);
-    if (givenValue === undefined && isDropped(fieldPath)) continue;
-    fields.push([key, withoutDefaults(value, givenValue, isDropped, fieldPath)]);
-  }
-  return Object.fromEntries(fields);
 }
 
 function digest(data: Json, salt: string, encryptedFields: readonly string[], omitted = new Set<string>()): string {

@@ -85,6 +85,8 @@ export interface AgentPayload extends UnhashedPayload {
    * at the same time.
    */
   readonly isSuspect?: true;
+  /** Set for a suspect that a crash has counted against. Nothing else on its node may run beside it. */
+  readonly isBlamed?: true;
   readonly approval?: ApprovalState;
   /** For a message without a trace context: `ItemRecord.trace`, so that all its runs are in one trace. */
   readonly trace?: string;

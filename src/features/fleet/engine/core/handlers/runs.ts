@@ -26,7 +26,7 @@ import { Budgets } from '../limits/budgets.ts';
 import { CanaryReleases } from '../canary-releases.ts';
 import type { Item } from '../items.ts';
 import { poolGroup } from '../limits/key-limits.ts';
-import { reportLeftovers } from '../reports/leftovers.ts';
+import { reportLateWork, reportLeftovers } from '../reports/leftovers.ts';
 import type { AgentQueue } from '../limits/agent-queue.ts';
 import { isSystemAgent, MESH_AGENT, WHOLE } from '../plan.ts';
 import { RATE_TABLE } from '../limits/rate.ts';
@@ -237,6 +237,7 @@ export class HandlerRuns {
     if (record.unreported !== undefined) payload.unreported = record.unreported;
     if (record.resultId !== undefined || record.caller !== undefined || record.origin !== undefined) payload.hasResult = true;
     if (work.partition !== undefined && isSuspect(item)) payload.isSuspect = true;
+    if (payload.isSuspect === true && record.crashes!.alone > 0) payload.isBlamed = true;
 
     // Only a message with an ordering key can have a state.
     if (lane !== item.id && (this.states.isUsedBy(name) || queue.agent.isMetered === true)) {
@@ -271,6 +272,7 @@ export class HandlerRuns {
     }
     if (report.do === 'offload') return work.coldRetained.offload(out);
     if (report.do === 'discard') return work.recovery.discardDeadLetter(report.letter, now, out);
+    if (report.do === 'too-late') return reportLateWork(work, report.subject, report.what, out);
 
     if (item === undefined) return;
     if (report.do === 'write') return applyWrite(item, report, work.items, out);

@@ -8,6 +8,7 @@
  * - A *compensation* is an undo function from `ctx.onAbort`.
  * - A *timeline* shows a message's history, as in `skein explain`. It is built from the journal.
  */
+import type { EventSubject } from '../reports/events.ts';
 import type { ErrorInfo, Id, Json, Millis } from '../../../../../core/kernel/index.ts';
 import type { TableOf } from '../../../../../core/ports/index.ts';
 import type { Spend, SpendDetails } from '../limits/budgets.ts';
@@ -319,6 +320,8 @@ export type StepRequest =
     }
   /** The handler has gone on after it was suspended, and has to run again. */
   | { readonly do: 'wake' }
+  /** Code that the handler did not await has tried to do `what` after the message was complete. */
+  | { readonly do: 'too-late'; readonly subject: EventSubject; readonly what: string }
   /** The next attempt of `step` waits for an earlier one that has not stopped. Without `step`, that wait is over. */
   | { readonly do: 'overrun'; readonly step?: string }
   /** The handler has called `onAbort`. */

@@ -12,7 +12,8 @@ const RING = 1_024; // slots in the ring buffer: more events than one commit usu
  * Something that happened to a message. `failed` means that one attempt of the handler or of a step failed. `waiting` means that
  * it waits for a sleep, signal or call, and `paused` that a halt, an approval or a budget holds it. `resumed` means that its dead
  * letter was retried. `signal-discarded` means that a signal was invalid or never read, and `duplicate` that an emitted
- * message was dropped for its idempotency field. A circuit breaker's events name the message that caused them.
+ * message was dropped for its idempotency field. `too-late` means that code which the handler did not await used `ctx` after the
+ * message was complete, without effect. A circuit breaker's events name the message that caused them.
  */
 export interface FlowEvent {
   readonly kind:
@@ -24,6 +25,7 @@ export interface FlowEvent {
     | 'cancelled'
     | 'signal-discarded'
     | 'duplicate'
+    | 'too-late'
     | 'resumed'
     | 'breaker-opened'
     | 'breaker-closed';
@@ -45,6 +47,8 @@ export interface FlowEvent {
   /** For a traced message: the W3C `traceparent` of the handler's span, or else that of the message. */
   readonly traceparent?: string;
 }
+
+export type EventSubject = Pick<FlowEvent, 'agent' | 'type' | 'id' | 'correlation' | 'attempt'>;
 
 export type EventDetails = { readonly [K in 'detail' | 'error' | 'step' | 'attempt']?: FlowEvent[K] | undefined };
 

@@ -1,9 +1,9 @@
 /**
- * Reports a signal that was accepted, and that no handler read. Each report is a ledger entry, which the message's history shows, and
- * an event for the log.
+ * Reports what a message has left behind: a signal that no handler read, or work that came after its completion. Each report is a
+ * ledger entry, which the message's history shows, and an event for the log.
  */
 import type { Id, Millis } from '../../../../../core/kernel/index.ts';
-import type { FlowEvent } from './events.ts';
+import type { EventSubject, FlowEvent } from './events.ts';
 import type { Item } from '../items.ts';
 import type { Leftovers } from '../handlers/steps.ts';
 import { CALLBACK_PREFIX, type Signal, type Waits } from '../handlers/waits.ts';
@@ -15,8 +15,6 @@ interface Reporter {
   readonly waits: Waits;
   publishEvent(event: FlowEvent, out: Effects): void;
 }
-
-type Subject = Pick<FlowEvent, 'agent' | 'type' | 'id' | 'correlation' | 'attempt'>;
 
 /** Lists the names of steps or signals for a report. The name of a callback's signal is its secret, and is left out. */
 export function listNames(names: readonly string[]): string {
@@ -48,7 +46,13 @@ export function reportDropped(work: Reporter, signals: readonly Omit<Signal, 'nu
   reportUnread(work, { agent, type, id, correlation, attempt: 1 }, listNames(signals.map(({ name }) => name)), out);
 }
 
-function reportUnread(work: Reporter, subject: Subject, names: string, out: Effects): void {
+export function reportLateWork(work: Reporter, subject: EventSubject, what: string, out: Effects): void {
+  const detail = `${what} did not run, because the handler had returned; await the code that starts it`;
+  out.audit({ kind: 'decision', body: { agent: subject.agent, message: subject.id, unawaited: detail } });
+  work.publishEvent({ kind: 'too-late', ...subject, detail }, out);
+}
+
+function reportUnread(work: Reporter, subject: EventSubject, names: string, out: Effects): void {
   const detail = `the message ended without reading the signal ${names}`;
   out.audit({ kind: 'decision', body: { agent: subject.agent, message: subject.id, discarded: detail } });
   work.publishEvent({ kind: 'signal-discarded', ...subject, detail }, out);
