@@ -71,18 +71,23 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a fleet inside an applic
 
     it('lets only one of two overlapping attempts commit', async () => {
       const second = Promise.withResolvers();
-      const { app, count } = await open(({ pool, take }, ctx) =>
-        ctx.transaction(
-          pool,
-          'take',
-          async (client, { attempt }) => {
-            if (attempt === 1) await second.promise;
-            return take(client).finally(second.resolve);
-          },
-          { timeoutMs: 2000 },
-        ),
-      );
-      expect(await app.call(Order, { user: 'ann' })).toBe(9);
+      const attempts = [];
+      const { app, count } = await open(({ pool, take }, ctx) => {
+        const run = (client) => {
+          const isFirst = attempts.length === 0;
+          attempts.push(isFirst ? second.promise.then(() => take(client)) : take(client).finally(second.resolve));
+          return attempts.at(-1);
+        };
+        return ctx.transaction(pool, 'take', run, { timeoutMs: 2000 });
+      });
+      // Attempts overlap in one process only if a person retries one that has not stopped.
+      const { id } = await app.send(Order, { user: 'ann' });
+      await expect(app.result(id)).rejects.toThrow('is unknown');
+      await app.retry((await app.deadLetters())[0].key);
+
+      expect(await app.result(id)).toBe(9);
+      await Promise.allSettled(attempts);
+      expect(attempts).toHaveLength(2);
       expect(await count()).toBe(9);
     });
 
