@@ -41,6 +41,7 @@ import { sqliteErasable } from '../runtime/embedded/store/erasable.ts';
 import { hostPruner, keepExpiring } from '../runtime/embedded/store/pruning/retention.ts';
 import { inEmptyContext } from './empty-context.ts';
 import { hostId } from './host-address.ts';
+import { adoptRepositoryHalts } from './halt/working-trees.ts';
 import { AutomaticHalts } from './halt/automatic-halts.ts';
 import { openHome, countSilentHosts } from './halt/halts.ts';
 import { HostHalts, ownScopes } from './halt/host-halts.ts';
@@ -262,6 +263,7 @@ function openHaltRecord(
   // can be signed before any operator has used the record.
   const halts = options.halts ?? new HaltRegister({ path: join(home, 'halt.db'), authority: openOperatorKey().alone });
   if (options.halts === undefined) cleanups.push(() => halts.close());
+  if (halts instanceof HaltRegister) adoptRepositoryHalts(halts, openOperatorKey);
   const automaticHalts = new AutomaticHalts({
     register: halts,
     operator: openOperatorKey,

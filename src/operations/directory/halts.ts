@@ -1,7 +1,8 @@
 /** Implements `HaltControl` for a state directory: ordering, listing, planning and lifting halts. */
 import { existsSync, realpathSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { haltsIn, isHomeBusy } from '../../platform/halt/halts.ts';
+import { haltsIn } from '../../platform/halt/halts.ts';
+import { escapesHalt, isClusterNode, otherHomes } from '../../platform/halt/working-trees.ts';
 import type { HaltReport, ResumeReport } from '../../platform/index.ts';
 import { unwrap } from '../../platform/problem.ts';
 import type { HaltControl } from '../deployment.ts';
@@ -54,23 +55,25 @@ async function withStoppedAgents(report: HaltReport, home: string): Promise<Halt
 }
 
 /**
- * A global halt covers only one state directory. That may not be the enclosing repository's `.skein`, if `SKEIN_HOME` or a nearer
- * `.skein` was used. If something is running in the repository's, this adds that directory to the report as `unreached`.
+ * The state directory may not be the enclosing repository's `.skein`, if `SKEIN_HOME` or a nearer `.skein` was used. A global halt
+ * then misses the repository's working trees, so this adds those in which something runs to the report as `unreached`.
  */
 function withEnclosingRuns(report: HaltReport, { home, location }: Directory): HaltReport {
   if (!location.hasRuns || report.scope !== 'global') return report;
   let top = location.cwd;
   while (!existsSync(join(top, '.git')) && dirname(top) !== top) top = dirname(top);
   const repositoryHome = join(top, '.skein');
-  if (!existsSync(repositoryHome) || realpathSync(repositoryHome) === realpathSync(home)) return report;
-  return isHomeBusy(repositoryHome) ? { ...report, unreached: [...(report.unreached ?? []), repositoryHome] } : report;
+  const homes = [repositoryHome, ...otherHomes(repositoryHome)].filter((one) => existsSync(one));
+  if (homes.some((one) => realpathSync(one) === realpathSync(home))) return report;
+  const missed = homes.filter((one) => escapesHalt(one, report));
+  return missed.length === 0 ? report : { ...report, unreached: [...(report.unreached ?? []), ...missed] };
 }
 
 /** Reports the running processes that a halt of `scope` would reach, the scopes to suggest, and what a resume would require. */
 async function planHalt(home: string, scope: string): Promise<HaltPlan> {
   const halts = haltsIn(home);
-  const running = halts
-    .running()
+  const running = [home, ...otherHomes(home).filter((other) => !isClusterNode(other))]
+    .flatMap((tree) => haltsIn(tree).running())
     .map(({ who, scopes, activityScopes = [] }) => ({ who, scopes: [...scopes, ...activityScopes] }));
   const suggestedScopes = running.flatMap(({ scopes }) => scopes).filter((one) => SUGGESTED_SCOPE.test(one));
   const names = running

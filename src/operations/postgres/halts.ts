@@ -11,6 +11,7 @@ import { awaitAcknowledgements, type NodeAnswer, nodesToAsk } from '../../featur
 import { HaltMirror, localHalts } from '../../features/fleet/cluster/control/halt-mirror.ts';
 import { openSigner, type Operator } from '../../features/fleet/engine/approvals/signer.ts';
 import { isHomeBusy } from '../../platform/halt/halts.ts';
+import { escapesHalt, otherHomes } from '../../platform/halt/working-trees.ts';
 import { changeOperators, onBehalfOf, buildOperatorsReport, resumeHalt, toHaltRow } from '../../platform/halt/orders.ts';
 import type { HaltAnswer, HaltRequest, ResumeReport } from '../../platform/index.ts';
 import { ProblemError, unwrap } from '../../platform/problem.ts';
@@ -114,6 +115,8 @@ async function order(
   const isAcknowledged = nodes.length > 0 && nodes.every(({ state }) => state !== 'silent');
   // A global halt misses the work in the local state directory if that directory does not mirror the cluster's halts.
   const missesLocalWork = isMirrored === null && home !== null && haltFields.scope === 'global' && isHomeBusy(home);
+  const otherTrees = home !== null && haltFields.scope === 'global' ? otherHomes(home) : [];
+  const unreached = [...(missesLocalWork ? [home] : []), ...otherTrees.filter((other) => escapesHalt(other, haltFields))];
   // If the halt's scope matches nothing on a node, that node lists the scopes that it does have in `unknown`.
   const matchesNoScope = nodes.length > 0 && nodes.every(({ unknown }) => unknown !== null);
   const { resumeNeeds, roles } = resumeTerms(authority, operator.publicKey);
@@ -129,7 +132,7 @@ async function order(
     resumeNeeds,
     roles,
     ...(matchesNoScope ? { unknown: [...new Set(nodes.flatMap(({ unknown }) => unknown ?? []))] } : {}),
-    ...(missesLocalWork ? { unreached: [home] } : {}),
+    ...(unreached.length > 0 ? { unreached } : {}),
     cluster: { reached: true },
     nodes: nodes.map(({ unknown: _unknown, ...node }) => node),
   };

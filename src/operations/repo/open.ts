@@ -18,6 +18,7 @@ import type { Runs } from './types.ts';
 import { type Site, listRuns, readRun, runMetrics, runEvidence, saveReport, savedReport, runAccess } from './run-records.ts';
 import { dismiss, land, publish, publishTasks, recordSent } from './land.ts';
 import type { TaskList } from './task-list.ts';
+import { liftHalt, thaw } from './lift-halts.ts';
 import { orderHalt } from './run-halts.ts';
 
 /**
@@ -164,8 +165,8 @@ function createRuns(site: Site): Runs {
     resetAgent: async (name) => (await loadReputation()).resetAgent(site, name),
 
     halt: (request) => orderHalt(site, request),
-    resumeHalt: (id, reason, key) => halts.resume(id, reason, key),
-    thaw: (scope, key) => halts.thaw(scope, key),
+    resumeHalt: (id, reason, key) => liftHalt(site, id, reason, key),
+    thaw: (scope, key) => thaw(site, scope, key),
     halts: () => halts.list(),
     operators: (key) => halts.operators(key),
     setOperators: (authority, key) => halts.setOperators(authority, key),

@@ -1,30 +1,86 @@
-/** Orders a halt, and reports when its scope matches nothing in this state directory. */
+/** Orders a halt in every working tree of the repository, and reports when its scope matches nothing. */
+import { randomUUID } from 'node:crypto';
+import { dirname } from 'node:path';
 import { withAncestors } from '../../core/protocol/halts/halt-order.ts';
+import { gitStateDirectory } from '../../runtime/embedded/git-state.ts';
 import { repositoryPlaces } from '../../runtime/embedded/places.ts';
-import { Halts } from '../../platform/halt/halts.ts';
+import { escapesHalt, isClusterNode, otherHomes } from '../../platform/halt/working-trees.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import type { HaltReport, HaltRequest } from '../../platform/halt/types.ts';
 import { haltScopes } from '../../features/run/halt-scopes.ts';
-import { type Site, storedRun, isKnownRun, otherWorkingTrees, allRunAgents } from './run-records.ts';
+import { type Site, storedRun, isKnownRun, allRunAgents } from './run-records.ts';
 
-/**
- * Orders the halt, and adds two hints to its report. `unknown` lists the existing scopes if the halted scope matched none. If no
- * host answered, `elsewhere` lists the repository's other working trees in which something is running.
- */
+/** Orders the halt. In its report, `unknown` lists the existing scopes if the halted scope matched none in any tree. */
 export async function orderHalt(site: Site, request: HaltRequest): Promise<Outcome<HaltReport>> {
   const run = /^run\/(.*)/.exec(request.scope)?.[1];
   // A halt of a mistyped run would look successful and stop nothing. If the run cannot be looked up, halt anyway.
-  if (run !== undefined && !(await isKnownRun(site, run).catch(() => true))) {
+  if (run !== undefined && !(await isRunOfAnyTree(site, run).catch(() => true))) {
     return refuse({ kind: 'usage', what: `there is no run ${run} in this repository; nothing was halted`, next: 'skein halt' });
   }
+
+  const { home } = site.places;
+  const order = gitStateDirectory(home, 'own') === null ? request : { ...request, repositoryHalt: randomUUID() };
+  // This writes the order before it returns, so a tree that the listing below misses finds the order here.
+  const ordering = orderInTree(site, order);
+  const nodes = otherHomes(home).filter(isClusterNode);
+  const trees = otherSites(site).filter(({ places }) => !nodes.includes(places.home));
+  // Each tree's own key may halt it, and has no passphrase.
+  const orderingOthers = trees.map(async (tree) => ({ tree, ordered: await orderInTree(tree, { ...order, key: null }) }));
+  const [own, others] = await Promise.all([ordering, Promise.all(orderingOthers)]);
+
+  const reached = others.flatMap(({ tree, ordered }) => (ordered.ok ? [{ top: tree.repository, report: ordered.value }] : []));
+  if (!own.ok) {
+    const details = reached.map(({ top, report }) => `the working tree ${top} is ${report.level} by its ${report.id}`);
+    return { ok: false, problem: { ...own.problem, details: [...own.problem.details, ...details] } };
+  }
+  const failed = others.filter(({ ordered }) => !ordered.ok).map(({ tree }) => tree.places.home);
+  const missed = [...failed, ...nodes.filter((node) => escapesHalt(node, request))];
+  return { ok: true, value: combineReports(own.value, reached, missed) };
+}
+
+function otherSites(site: Site): Site[] {
+  return otherHomes(site.places.home).map((home) => {
+    const repository = dirname(home);
+    return { ...site, repository, places: repositoryPlaces(repository), halts: site.halts.inHome(home) };
+  });
+}
+
+async function isRunOfAnyTree(site: Site, run: string): Promise<boolean> {
+  for (const tree of [site, ...otherSites(site)]) if (await isKnownRun(tree, run)) return true;
+  return false;
+}
+
+async function orderInTree(site: Site, request: HaltRequest): Promise<Outcome<HaltReport>> {
   const ordered = await site.halts.order(request);
   if (!ordered.ok) return ordered;
   const unknown = await scopesIfUnmatched(site, ordered.value);
-  const report = unknown === null ? ordered.value : { ...ordered.value, unknown };
-  if (report.answers.length > 0) return { ok: true, value: report };
-  const others = await otherWorkingTrees(site).catch(() => []);
-  return { ok: true, value: { ...report, elsewhere: others.filter((top) => new Halts(repositoryPlaces(top)).isBusy()) } };
+  return unknown === null ? ordered : { ok: true, value: { ...ordered.value, unknown } };
+}
+
+/** Adds the reports of the other trees to this tree's. `missed` are the state directories that were not halted. */
+function combineReports(
+  own: HaltReport,
+  others: readonly { readonly top: string; readonly report: HaltReport }[],
+  missed: readonly string[],
+): HaltReport {
+  const reports = [own, ...others.map(({ report }) => report)];
+  const otherAnswers = others.flatMap(({ top, report }) => report.answers.map((answer) => ({ ...answer, workingTree: top })));
+  const answers = [...own.answers, ...otherAnswers];
+  const isAcknowledged = answers.length > 0 && answers.every(({ acknowledged }) => acknowledged);
+  const unreached = [...reports.flatMap((report) => report.unreached ?? []), ...missed];
+  const matchesNothing = reports.every((report) => report.unknown !== undefined);
+
+  const { unknown: _unknown, ...base } = own;
+  return {
+    ...base,
+    answers,
+    acknowledgedMs: isAcknowledged ? Math.max(...reports.map(({ acknowledgedMs }) => acknowledgedMs ?? 0)) : null,
+    fenced: reports.reduce((sum, { fenced }) => sum + fenced, 0),
+    ...(others.length > 0 && { workingTrees: others.map(({ top }) => top) }),
+    ...(unreached.length > 0 && { unreached }),
+    ...(matchesNothing && { unknown: [...new Set(reports.flatMap((report) => report.unknown ?? []))] }),
+  };
 }
 
 /**

@@ -198,7 +198,7 @@ async function notStarted(site: Site, run: string): Promise<{ readonly ok: false
   });
 }
 
-export async function otherWorkingTrees(site: Site): Promise<readonly string[]> {
+async function otherWorkingTrees(site: Site): Promise<readonly string[]> {
   if (!site.hasGit) return [];
   return (await workingTrees(site.io, site.repository)).filter((top) => top !== site.repository);
 }

@@ -1,5 +1,5 @@
 /**
- * The operations behind `skein halt`, `resume`, `thaw` and `operators` for one state directory. This module writes halt orders,
+ * The operations behind `skein halt`, `resume` and `operators` for one state directory. This module writes halt orders,
  * collects their acknowledgements, and answers whether work may start.
  *
  * - The halt record (`HaltRegister`) is the shared log of signed orders. A later order, such as a resume, has the epoch of its
@@ -26,8 +26,9 @@ import { haltEpoch, haltId, HALTS_ONLY, withAncestors } from '../../core/protoco
 import { LEASE_LIFE } from '../../core/protocol/halts/lease-keeper.ts';
 import { KeysError } from '../../core/ports/keys.ts';
 import { displayName } from '../host-address.ts';
-import { changeOperators, findFreezes, onBehalfOf, buildOperatorsReport, resumeHalt, toHaltRow } from './orders.ts';
+import { changeOperators, onBehalfOf, buildOperatorsReport, resumeHalt, toHaltRow } from './orders.ts';
 import { haltWithoutRecord, PENDING_ROW, recordPendingHalt } from './pending-halt.ts';
+import { adoptRepositoryHalts } from './working-trees.ts';
 import { refuse } from '../problem.ts';
 import type { Explanation, ExplanationLine, Outcome, Problem } from '../types.ts';
 import type { HaltAnswer, HaltReport, HaltRequest, HaltRow, OperatorsReport, ResumeReport } from './types.ts';
@@ -36,6 +37,8 @@ import { hasHaltRecord } from '../../runtime/embedded/halt/copy.ts';
 const ACKNOWLEDGED_MS_MAX = 5000; // after this, a process that has not acknowledged is reported and its programs are killed
 const POLL_MS = 10;
 const LIST_COMMAND = 'skein halt --list';
+
+type OrderRequest = HaltRequest & Pick<HaltOrder, 'repositoryHalt'>;
 
 export class Halts {
   readonly #places: Places;
@@ -50,11 +53,16 @@ export class Halts {
     this.#person = person;
   }
 
+  /** The halts of another state directory, for the same person. */
+  inHome(home: string): Halts {
+    return haltsIn(home, this.#person);
+  }
+
   /**
    * Writes a halt and waits at most 5 s for the acknowledgements. If the given key fails, the directory's own key is used. If the
    * record cannot be written (a problem of the kind `missing`), a halt that aborts work falls back to `haltWithoutRecord`.
    */
-  async order(request: HaltRequest): Promise<Outcome<HaltReport>> {
+  async order(request: OrderRequest): Promise<Outcome<HaltReport>> {
     const first = await this.#order(request);
     const ordered = first.ok || request.key === null ? first : await this.#order({ ...request, key: null });
     if (ordered.ok || ordered.problem.kind !== 'missing') return ordered;
@@ -69,7 +77,7 @@ export class Halts {
   }
 
   /** Appends the order, waits for acknowledgements, kills the programs that no supervisor stopped, and builds the report. */
-  async #order({ key, reason, ...asked }: HaltRequest): Promise<Outcome<HaltReport>> {
+  async #order({ key, reason, ...asked }: OrderRequest): Promise<Outcome<HaltReport>> {
     return this.#withRecord(key, async (register, operator) => {
       const began = performance.now();
       const draft = { ...asked, kind: 'halt', names: null, share: 0, by: operator.name, reason, at: Date.now() } as const;
@@ -159,27 +167,12 @@ export class Halts {
     return this.#withRecord(key, async (register, operator) => resumeHalt(register, operator, id, reason));
   }
 
-  /** Lifts the freezes of a scope. Other halts stay active. */
-  async thaw(scope: string, key: string | null): Promise<Outcome<readonly ResumeReport[]>> {
-    const listed = await this.list();
-    if (!listed.ok) return listed;
-    const frozen = findFreezes(listed.value, scope);
-    if (!frozen.ok) return frozen;
-    const thawed: ResumeReport[] = [];
-    for (const { id } of frozen.value) {
-      const one = await this.resume(id, 'thaw', key);
-      if (!one.ok) return one;
-      thawed.push(one.value);
-    }
-    return { ok: true, value: thawed };
-  }
-
   /** The active halts, most severe first. */
   async list(): Promise<Outcome<readonly HaltRow[]>> {
-    const listed = await this.#withRecord<readonly HaltRow[]>(null, async (register) => ({
-      ok: true,
-      value: activeHaltRows(register),
-    }));
+    const listed = await this.#withRecord<readonly HaltRow[]>(null, async (register, _operator, directoryKey) => {
+      adoptRepositoryHalts(register, () => directoryKey);
+      return { ok: true, value: activeHaltRows(register) };
+    });
     return listed.ok || !isHaltPending(this.#places.haltRecord) ? listed : { ok: true, value: [PENDING_ROW] };
   }
 
@@ -252,7 +245,8 @@ export class Halts {
    * Returns why work in these scopes may not start or continue, or null if it may. `inForce` lists the most severe halt first.
    */
   async refusal(scopes: readonly string[]): Promise<Problem | null> {
-    const asked = await this.#withRecord(null, async (register): Promise<Outcome<Problem | null>> => {
+    const asked = await this.#withRecord(null, async (register, _operator, directoryKey): Promise<Outcome<Problem | null>> => {
+      adoptRepositoryHalts(register, () => directoryKey);
       const log = register.read();
       const [worst] = log.inForce(['global', ...scopes]);
       if (worst === undefined) {

@@ -37,6 +37,8 @@ export interface HaltAnswer {
   readonly who: string;
   /** For a fleet, flow, shard or other host that is not a run: its name in `skein verify --all`. */
   readonly host?: string;
+  /** Set if the process belongs to another working tree of the repository. */
+  readonly workingTree?: string;
   readonly acknowledged: boolean;
   readonly stopped: readonly string[];
   /** Names of what may still be running. */
@@ -70,14 +72,11 @@ export interface HaltReport extends Omit<HaltRow, 'at' | 'confirmed'> {
   readonly resumeNeeds: number;
   /** The roles that can confirm a resume. */
   readonly roles: readonly string[];
-  /**
-   * Set if nothing was running here: the repository's other working trees in which something is running. This halt does not cover
-   * them.
-   */
-  readonly elsewhere?: readonly string[];
+  /** The repository's other working trees in which the halt was recorded too. */
+  readonly workingTrees?: readonly string[];
   /**
    * What the halt could not stop because it uses another state directory. An entry is either `host/<realm>/<id>` for a NATS peer
-   * of a halted host, or the path of the surrounding repository's state directory if something runs there.
+   * of a halted host, or the path of a state directory of the repository in which something may still run.
    */
   readonly unreached?: readonly string[];
   /** If the scope matched nothing: the scopes that are running. The halt is active regardless. */

@@ -1,5 +1,5 @@
 /** Locates the state that Skein keeps in git's own directory, where `git clean -fdx` does not reach. It needs no git program. */
-import { accessSync, constants, existsSync, mkdirSync, readFileSync } from 'node:fs';
+import { accessSync, constants, existsSync, mkdirSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 
 /** The git directory of the working tree `top`, and the one that all working trees share. Neither need exist. */
@@ -7,6 +7,22 @@ export function gitDirectories(top: string): { readonly own: string; readonly co
   const pointer = /^gitdir: (.+)/.exec(readOrEmpty(join(top, '.git')));
   const own = resolve(top, pointer?.[1] ?? '.git');
   return { own, common: resolve(own, readOrEmpty(join(own, 'commondir')).trim()) };
+}
+
+/** The repository's other working trees that exist. Empty unless `top` is the top of a working tree. */
+export function otherWorkingTrees(top: string): string[] {
+  const { own, common } = gitDirectories(top);
+  const linked = join(common, 'worktrees');
+  if (!existsSync(linked)) return [];
+
+  const trees = readdirSync(linked).map((name) => {
+    const directory = join(linked, name);
+    return { directory, top: dirname(resolve(directory, readOrEmpty(join(directory, 'gitdir')).trim())) };
+  });
+  // A deleted tree's path may belong to another repository by now, and a bare repository has no main tree.
+  return [{ directory: common, top: dirname(common) }, ...trees]
+    .filter((tree) => isSamePath(gitDirectories(tree.top).own, tree.directory) && !isSamePath(tree.directory, own))
+    .map((tree) => tree.top);
 }
 
 /** Skein's directory inside git's, or null unless `home` is the `.skein` at the top of a working tree. */
@@ -27,6 +43,10 @@ export function createGitStateDirectory(home: string, which: 'own' | 'common'): 
   } catch {
     return null;
   }
+}
+
+function isSamePath(a: string, b: string): boolean {
+  return existsSync(a) && existsSync(b) && realpathSync(a) === realpathSync(b);
 }
 
 function readOrEmpty(path: string): string {

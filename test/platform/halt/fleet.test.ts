@@ -108,14 +108,6 @@ it('a halt works without a readable or authorized key, but refuses an unknown ru
   expect(await fleet.halt({ ...halt, scope: 'run/7', key: null })).toMatchObject({ problem: { next: 'skein halt' } });
   expect(await fleet.halts()).toMatchObject({ value: [{ id: 'halt/1' }, { id: 'halt/2' }, { id: 'halt/3' }] });
 
-  const register = new HaltRegister({ path: repositoryPlaces(top).haltRecord });
-  register.enter({ who: 'somebody' });
-  git(top, 'worktree', 'add', '-q', '../other');
-  const other = await fleetOf(join(top, '../other'));
-  expect(await other.halt({ ...halt, key: null })).toMatchObject({ value: { answers: [], elsewhere: [top] } });
-  register.leave('somebody');
-  register.close();
-
   rmSync(join(top, '.skein', 'operator.seed'));
   const stranger = await fleet.halt({ ...halt, scope: 'venue/x', key: null });
   expect(stranger).toMatchObject({ ok: true, value: { id: 'halt/4', scope: 'global', by: 'the halt record' } });

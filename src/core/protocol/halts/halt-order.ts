@@ -62,6 +62,8 @@ export type HaltOrder = {
   readonly at: Millis;
   /** The machine on which it was signed, if known. */
   readonly from?: string;
+  /** For a halt that covers all working trees of a repository: an id that its order has in the record of each. */
+  readonly repositoryHalt?: string;
   /** For `operators`, the new signers. For `follow`, the initial signers of the followed log. */
   readonly authority?: HaltAuthority;
   /** For `relay`, the other log's order with its original signatures. */

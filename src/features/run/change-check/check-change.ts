@@ -6,6 +6,7 @@ import { existsSync, mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Halts } from '../../../platform/halt/halts.ts';
+import { haltsOfOtherTrees } from '../../../platform/halt/working-trees.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import type { Problem } from '../../../platform/types.ts';
 import { type Lock, lockFile } from '../../../runtime/embedded/file-lock.ts';
@@ -117,7 +118,9 @@ function claimRunName({ home }: Places): { readonly run: string; readonly lock: 
 /** The halt record is polled, because registering in it like a run would create or modify `.skein`. */
 function haltReader(places: Places, scopes: readonly string[]): () => Promise<Problem | null> {
   const halts = new Halts(places);
-  return async () => (hasHaltRecord(places.haltRecord) || isHaltPending(places.haltRecord) ? halts.refusal(scopes) : null);
+  const mayBeHalted = (): boolean =>
+    hasHaltRecord(places.haltRecord) || isHaltPending(places.haltRecord) || haltsOfOtherTrees(places.home).length > 0;
+  return async () => (mayBeHalted() ? halts.refusal(scopes) : null);
 }
 
 /** Resolves with the first halt, or with null once `signal` aborts. */

@@ -112,7 +112,7 @@ export function formatHaltRow({ id, scope, level, by, reason, at, confirmed }: H
  * - `answers` has one entry per host, with what it `stopped` and what is `left` running.
  * - `fenced` counts the process groups that were killed because their host did not answer.
  * - `unknown` is set if the scope matched nothing, and lists the scopes that are running.
- * - `elsewhere` lists other git working trees in which Skein runs, and which the halt does not cover.
+ * - `workingTrees` lists the repository's other working trees, which the halt covers too.
  * - `unreached` lists hosts and state directories that were not stopped, because they do not share this state directory.
  * - `resumeNeeds` is how many operators, each with a different one of `roles`, must agree to lift the halt.
  */
@@ -134,14 +134,7 @@ export function haltReportLines(report: HaltReport, style: Style, nodes: string 
       `nothing${scope === 'global' ? '' : ` in ${clean(displayName(scope))}`} is running: the halt blocks the next start`,
     );
   }
-  for (const workingTree of report.elsewhere ?? []) {
-    lines.push(
-      style.paint(
-        'alarm',
-        `Skein is running in another working tree, which this halt does not cover: run skein halt in ${clean(workingTree)}`,
-      ),
-    );
-  }
+  if (report.workingTrees !== undefined) lines.push(`also in ${plural(report.workingTrees.length, 'other working tree')}`);
   if (unknown !== undefined) {
     const requestedScope = displayName(scope);
     const running = unknown.map(displayName);
@@ -160,12 +153,13 @@ export function haltReportLines(report: HaltReport, style: Style, nodes: string 
       : `run skein halt --home ${name}${nodes === null ? '' : ' --local'}`;
     lines.push(style.paint('alarm', clean(`  not stopped: ${displayName(name)}: ${remedy}`)));
   }
-  for (const { who, host, acknowledged, stopped, left, detail } of answers) {
+  for (const { who, host, workingTree, acknowledged, stopped, left, detail } of answers) {
     const response = acknowledged ? `acknowledged${detail === '' ? '' : `, ${detail}`}` : style.paint('alarm', detail);
     const names =
       stopped.length === 0 ? ', nothing to stop' : `, stopped ${stopped.slice(0, NAMES_MAX).map(programLabel).join(', ')}`;
     const more = stopped.length > NAMES_MAX ? ` and ${stopped.length - NAMES_MAX} more` : '';
-    lines.push(`  ${clean(displayName(host ?? participantName(who)))}  ${response}${acknowledged ? names : ''}${more}`);
+    const where = workingTree === undefined ? '' : ` in ${workingTree}`;
+    lines.push(`  ${clean(displayName(host ?? participantName(who)) + where)}  ${response}${acknowledged ? names : ''}${more}`);
     for (const name of left) lines.push(`    ${style.paint('alarm', 'did not stop')}  ${clean(name)}`);
   }
   if (fenced > 0) lines.push(`killed ${plural(fenced, 'process group')} of hosts that did not answer`);

@@ -168,9 +168,9 @@ function checkedScope(scope = 'global'): string {
  * Sentences about what the halt did not achieve.
  * - The id `halt/pending` means that the order could not be written to disk.
  * - `unknown` is set if nothing running matches the scope.
- * - `unreached` and `elsewhere` name places that the halt does not cover, such as other working trees.
+ * - `unreached` names places that the halt does not cover.
  */
-function haltWarnings({ id, scope, reason, cluster, unknown, unreached = [], elsewhere = [] }: OrderedHalt): string[] {
+function haltWarnings({ id, scope, reason, cluster, unknown, unreached = [] }: OrderedHalt): string[] {
   return [
     ...(id === 'halt/pending' ? [`everything is halted, but the order could not be recorded: ${reason}`] : []),
     ...(cluster?.reached === false
@@ -179,7 +179,7 @@ function haltWarnings({ id, scope, reason, cluster, unknown, unreached = [], els
     ...(unknown === undefined
       ? []
       : [`nothing that is running matches ${scope}; the halt still applies to anything that starts`]),
-    ...[...unreached, ...elsewhere].map((name) => `not stopped: ${name}; run skein halt there`),
+    ...unreached.map((name) => `not stopped: ${name}; run skein halt there`),
   ];
 }
 
