@@ -1,7 +1,9 @@
-import { appendFileSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { LocalForge } from '../../examples/watch/local-forge.ts';
+import { readCaller } from '../../src/features/run/caller.ts';
+import { repositoryPlaces } from '../../src/runtime/embedded/places.ts';
 import { watchFleet } from '../../src/entry/index.ts';
 import { git } from '../features/run/repositories.ts';
 import { isRunning, scene } from '../operations/coding/scene.ts';
@@ -72,7 +74,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the watch service', { ti
     await reaches(`${blocker} in-review`);
     local.say(blocker, 'owner', '', { review: 'approved' });
     await reaches(`${blocker} merged`);
-    await until(() => !existsSync(join(repository, '.skein/runs/1')));
+    await until(() => readCaller(repositoryPlaces(repository), '1').isReleased);
     await first.close();
     await open('b', clone());
     const dependent = local.open('owner', 'Add another word');

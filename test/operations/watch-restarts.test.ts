@@ -1,10 +1,10 @@
 /** `watchFleet` after a restart, a restore and an upgrade, with real git and runs, and a forge in memory. */
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { brotliDecompressSync } from 'node:zlib';
 import { expect, it } from 'vitest';
 import { LocalForge } from '../../examples/watch/local-forge.ts';
-import { watchFleet } from '../../src/entry/index.ts';
+import { openRuns, watchFleet } from '../../src/entry/index.ts';
 import { opened } from '../features/fleet/running-fleets.ts';
 import { runInProcess } from '../features/run/process.ts';
 import { git } from '../features/run/repositories.ts';
@@ -44,7 +44,19 @@ function service(world = scene(), options = {}) {
   const notes = () => git(world.origin, 'show', 'skein/ticket-1:notes');
   const id = local.open('owner', 'Add a word');
   const ticket = Object.assign(local.tickets.get(id), { text: 'USE alpha' });
-  return { ...world, local, tickets, forge, ticket, posts, open, reaches, notes, say: (text) => local.say(id, 'owner', text) };
+  return {
+    ...world,
+    local,
+    tickets,
+    forge,
+    id,
+    ticket,
+    posts,
+    open,
+    reaches,
+    notes,
+    say: (text) => local.say(id, 'owner', text),
+  };
 }
 
 it.for(['ticket', 'pull request'])(
@@ -173,4 +185,22 @@ it('a pull request of release 0.3.0 is merged without another attempt', async ({
   expect(git(world.origin, 'show', 'main:notes')).toBe('one\nturn\nturn');
   expect([...local.pulls.keys()]).toEqual([2]);
   expect(await app.deadLetters()).toEqual([]);
+});
+
+it("keeps the proof of a merged ticket's run until a person prunes it", SLOWLY, async () => {
+  const { top, local, id, open, reaches } = service(scene(), { merge: 'approved' });
+  const app = await open();
+  await reaches('in-review');
+  local.say(id, 'owner', '', { review: 'approved' });
+  await reaches('merged');
+  await expect.poll(() => git(top, 'branch', '--list', 'skein/1'), SLOWLY).toBe('');
+  await app.close();
+
+  const runs = (await openRuns(top)).value;
+  const { view } = (await runs.read('1')).value;
+  expect(await runs.verify('1')).toMatchObject({ value: { sound: true } });
+  expect(git(top, 'for-each-ref', '--points-at', view.run.tip, 'refs/skein/1/')).toContain('released.tip');
+  expect(existsSync(join(top, '.skein/runs/1/transcripts'))).toBe(false);
+  expect(await runs.prune({ keep: 0, days: 0, dryRun: false })).toEqual(['1']);
+  expect(git(top, 'for-each-ref', 'refs/skein/1/')).toBe('');
 });

@@ -123,7 +123,9 @@ it.skipIf(!hasGitea || !hasClaude).for(scaled([8], [0, 20]))(
     const runs = join(machine.repository, '.skein/runs');
     const isCleanedUp = async () =>
       (await maintainer.api('GET', `${repository.path}/branches`)).length === 1 &&
-      readdirSync(runs).every((one) => !/^\d/.test(one));
+      readdirSync(runs).every(
+        (one) => !/^\d/.test(one) || JSON.parse(readFileSync(join(runs, one, 'caller.json'), 'utf8')).isReleased,
+      );
     const openIssues = () => maintainer.api('GET', `${repository.path}/issues?state=open&limit=1`);
     while ((await openIssues()).length > 0 || !(await isCleanedUp())) {
       expect(stop.signal.aborted || signal.aborted, log()).toBe(false);

@@ -1,6 +1,6 @@
 /**
  * A fleet's agent can start a run to carry out one of the fleet's tasks. This file records in the run's `caller.json` which agent
- * and task that was. Such a run is never pruned, and `skein explain` names the fleet's messages that called it.
+ * and task that was. Such a run is not pruned while the fleet uses it, and `skein explain` names the fleet's messages that called it.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -24,6 +24,8 @@ export interface RunCaller {
   readonly waitsForProvider?: true;
   /** The remote branch that the run's work was pushed to. */
   readonly branch?: string;
+  /** The fleet no longer uses the run, which is kept as proof until a person prunes it. */
+  readonly isReleased?: true;
   readonly calls?: readonly { readonly message: string; readonly at: number }[];
 }
 
@@ -50,7 +52,7 @@ export function noteCall(places: Places, run: string, message: string): void {
 export function updateCaller(
   places: Places,
   run: string,
-  change: Pick<RunCaller, 'cluster' | 'counted' | 'branch' | 'waitsForProvider'>,
+  change: Pick<RunCaller, 'cluster' | 'counted' | 'branch' | 'waitsForProvider' | 'isReleased'>,
 ): void {
   const before = readCaller(places, run)!;
   const after = { ...before, ...change };

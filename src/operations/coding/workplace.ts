@@ -11,7 +11,8 @@ import { storeVersion } from '../../features/run/history/reputation/archive.ts';
 import { readPullRequestTemplate } from '../../features/run/index.ts';
 import type { Outcome, Problem } from '../../platform/index.ts';
 import { type Places, repositoryPlaces } from '../../runtime/embedded/index.ts';
-import { openRuns, type Runs } from '../repo/index.ts';
+import { openRuns, type Runs, siteOf } from '../repo/index.ts';
+import { releaseRun } from '../repo/retention.ts';
 import { attachmentsDirectory, removeAbandonedAttachments, withAttachments } from './attachments.ts';
 import type { Attachment } from './contract.ts';
 import type { CodingAgentOptions, RunSettings } from './options.ts';
@@ -114,10 +115,13 @@ export class Workplace {
     if (!this.#lastSteps.has(task)) await this.#enqueue(task, work);
   }
 
+  /** Ends the use of a run. A supervisor does that without a person's request, so the run's proof then stays. */
   async drop(run: string, runs: Runs = this.runs): Promise<void> {
-    const branch = readCaller(this.places, run)?.branch;
+    const { branch, calls } = readCaller(this.places, run) ?? {};
     if (branch !== undefined) await this.remote.untrack(branch);
-    orRetry(await runs.drop(run, { force: true }));
+    const keepsProof = this.supervisor !== undefined && calls !== undefined;
+    orRetry<unknown>(await (keepsProof ? releaseRun(siteOf(runs), run) : runs.drop(run, { force: true })));
+    this.#callers.delete(run);
   }
 
   #enqueue<T>(task: string, step: () => Promise<T>): Promise<T> {
@@ -159,7 +163,9 @@ export class Workplace {
     });
 
     this.#callers = new Map(entries);
-    return entries.flatMap(([run, { version, caller }]) => (caller?.agent === this.name ? { ...caller, run, version } : []));
+    return entries.flatMap(([run, { version, caller }]) =>
+      caller?.agent === this.name && caller.isReleased !== true ? { ...caller, run, version } : [],
+    );
   }
 }
 

@@ -1,4 +1,8 @@
-/** Removes runs: one on request, or all that are old enough. A `Site` is the repository with its paths (`places`) and halts. */
+/**
+ * Frees the space of runs. Only a person's request removes a run with its ledger, records and diffs. By itself, Skein only
+ * *trims* a run, which removes its workspaces and transcripts.
+ */
+import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { removeTree } from '../../shared/workspace/repository/remove-tree.ts';
@@ -8,8 +12,9 @@ import { callHost } from '../../runtime/embedded/control/host-file.ts';
 import { PolicyFiles } from '../../runtime/embedded/policy/files.ts';
 import { emptyRunClaimTime, writeTombstone } from '../../shared/workspace/repository/run-claims.ts';
 import { unlandedCommits } from '../../shared/workspace/repository/landed.ts';
-import { removeRun } from '../../shared/workspace/repository/remove-run.ts';
-import { readCaller } from '../../features/run/caller.ts';
+import { hideRunBranch, removeRun } from '../../shared/workspace/repository/remove-run.ts';
+import { transcriptDirectory } from '../../shared/agents/transcript/events.ts';
+import { readCaller, type RunCaller, updateCaller } from '../../features/run/caller.ts';
 import { rememberSpent } from '../../features/run/plan/daily-budget.ts';
 import { keepDecisions } from '../../features/run/history/earlier-work/decisions.ts';
 import { keepHistory } from '../../features/run/history/reputation/reputation.ts';
@@ -34,6 +39,13 @@ import {
 
 // How long a run may lack its first record before it counts as killed; a start takes about a second.
 const START_MS_MAX = 10 * 60_000;
+const TRIMMED_AFTER: AgeLimits = { keep: 20, days: 7 };
+
+/** A run is old if it is not among the newest `keep`, and started more than `days` ago. */
+interface AgeLimits {
+  readonly keep: number;
+  readonly days: number;
+}
 
 /**
  * Removes a run with its branch, workspaces and records. What outlives the run is saved first: its agents' results, its lessons
@@ -133,27 +145,74 @@ async function checkDroppable(site: Site, run: string, force: boolean): Promise<
   return { ok: true, value: null };
 }
 
-/**
- * Removes old runs, and returns their numbers. An ended run is removed if it is not among the newest `keep` and is older than
- * `days`. A run that never started is removed regardless of both. Runs that a fleet started are left to that fleet.
- */
-export async function pruneRuns(
-  site: Site,
-  options: { readonly keep: number; readonly days: number; readonly dryRun: boolean },
-): Promise<readonly string[]> {
-  const oldest = Date.now() - options.days * 24 * 60 * 60 * 1000;
+/** Removes the old runs that have no unfinished work, and those that never started. Returns their numbers. */
+export async function pruneRuns(site: Site, options: AgeLimits & { readonly dryRun: boolean }): Promise<readonly string[]> {
   const pruned: string[] = [];
-  // A run whose stored caller has `calls` belongs to a fleet's coding agent. Do not even read those runs: the fleet removes them
-  // itself, and may have hundreds open.
-  const rows = await listRuns(site, (run) => readCaller(site.places, run)?.calls === undefined);
-  for (const [index, row] of rows.entries()) {
-    const hasEnded = row.phase === 'finished' || row.phase === 'stopped';
-    const isPrunable = hasEnded ? index >= options.keep && row.startedAt <= oldest : await neverStarted(site, row);
-    if (!isPrunable || (hasEnded && readCaller(site.places, row.run) !== null)) continue;
-    const result = await (options.dryRun ? checkDroppable(site, row.run, false) : dropRun(site, row.run, { force: false }));
-    if (result.ok) pruned.push(row.run);
+  for (const { run, isReleased } of await findOldRuns(
+    site,
+    options,
+    (caller) => caller?.calls === undefined || caller.isReleased === true,
+  )) {
+    // A fleet has delivered or given up the work of a run that it released.
+    const result = await (options.dryRun ? checkDroppable(site, run, isReleased) : dropRun(site, run, { force: isReleased }));
+    if (result.ok) pruned.push(run);
   }
   return pruned;
+}
+
+/** Trims the old runs that have no unfinished work, and removes those that never started, which have nothing to prove. */
+export async function trimOldRuns(site: Site): Promise<void> {
+  for (const { run, hasStarted } of await findOldRuns(site, TRIMMED_AFTER, (caller) => caller?.calls === undefined)) {
+    if (!hasStarted) {
+      await dropRun(site, run, { force: false });
+      continue;
+    }
+    const isTrimmed = !bulkyDirectories(site, run).some((directory) => existsSync(directory));
+    if (!isTrimmed && (await checkDroppable(site, run, false)).ok) await trimRun(site, run);
+  }
+}
+
+/** Trims a run that its fleet no longer needs, takes its branch out of `git branch`, and leaves the rest for a person to prune. */
+export async function releaseRun(site: Site, run: string): Promise<Outcome<null>> {
+  const releasable = await checkDroppable(site, run, true);
+  if (!releasable.ok) return releasable;
+  await trimRun(site, run);
+  await hideRunBranch(site.io, site.repository, run);
+  updateCaller(site.places, run, { isReleased: true });
+  return { ok: true, value: null };
+}
+
+async function trimRun(site: Site, run: string): Promise<void> {
+  await removeCheckouts(site, run);
+  for (const directory of bulkyDirectories(site, run)) await removeTree(directory);
+}
+
+/** The workspaces, and the transcripts in Skein's format and in those of the agents. */
+function bulkyDirectories({ places }: Site, run: string): string[] {
+  const sessions = ['sessions', 'model-sessions'].map((name) => join(places.runDirectory(run), name));
+  return [places.workspaces(run), transcriptDirectory(places, run), ...sessions];
+}
+
+/**
+ * The ended runs that exceed both limits, and the runs that never started. A run that a fleet still uses is never old. It reads
+ * only the runs that `isRead` selects, because a fleet may have hundreds.
+ */
+async function findOldRuns(
+  site: Site,
+  { keep, days }: AgeLimits,
+  isRead: (caller: RunCaller | null) => boolean,
+): Promise<{ readonly run: string; readonly hasStarted: boolean; readonly isReleased: boolean }[]> {
+  const oldest = Date.now() - days * 24 * 60 * 60 * 1000;
+  const rows = await listRuns(site, (run) => isRead(readCaller(site.places, run)));
+  const old = [];
+  for (const [index, row] of rows.entries()) {
+    const caller = readCaller(site.places, row.run);
+    const isReleased = caller?.isReleased === true;
+    const hasEnded = isReleased || (caller === null && (row.phase === 'finished' || row.phase === 'stopped'));
+    const isOld = hasEnded ? index >= keep && row.startedAt <= oldest : await neverStarted(site, row);
+    if (isOld) old.push({ run: row.run, hasStarted: hasEnded, isReleased });
+  }
+  return old;
 }
 
 /** Whether the run was killed between getting its number and writing its first record, so that there is nothing to keep. */

@@ -42,16 +42,12 @@ import type {
   StartOptions,
 } from '../../features/run/types.ts';
 import { type Site, runAccess, storedRun, allRunAgents, alreadyRunningProblem } from './run-records.ts';
-import { dropRun, pruneRuns } from './retention.ts';
+import { dropRun, trimOldRuns } from './retention.ts';
 import { withFileBudget, withFileSettings } from './file-settings.ts';
 import { startOnce } from './start-once.ts';
 import { storedSandboxProblem } from './stored-sandbox.ts';
 import { withinDailyBudget, withRecordedSpending } from './daily-share.ts';
 import { missingTipTree } from '../../migrations/operations/repo/stored-runs.ts';
-
-// Starting a run removes the runs that exceed both of these bounds, unless they have unmerged or unreviewed work.
-const RUNS_KEPT = 20;
-const DAYS_KEPT = 7;
 
 export async function prepareRun(site: Site, request: RunRequest): Promise<Outcome<Prepared>> {
   const opened = await openRepository(site.io, site.repository, request.base);
@@ -72,7 +68,7 @@ export async function startProblem(
 }
 
 /**
- * Starts a prepared run: checks `startProblem`, removes old runs, allocates a number and a branch, and opens the host. If
+ * Starts a prepared run: checks `startProblem`, trims old runs, allocates a number and a branch, and opens the host. If
  * the start fails after the number was allocated, the run is removed again.
  */
 export function startRun(site: Site, prepared: Prepared, options: StartOptions = {}): Promise<Outcome<LiveRun>> {
@@ -89,7 +85,7 @@ async function allocateAndOpen(
   if (problem !== null) return { ok: false, problem };
   const remoteMachines = await openMachines(prepared.machines ?? [], prepared.spec.sandbox);
   if (!remoteMachines.ok) return remoteMachines;
-  await pruneRuns(site, { keep: RUNS_KEPT, days: DAYS_KEPT, dryRun: false });
+  await trimOldRuns(site);
   const agents = await withReputations(site, prepared.spec.agents);
   const run = await allocateRun(site.io, site.repository, prepared.spec.userBase ?? prepared.spec.base);
   if (caller !== undefined) writeCaller(site.places, run, caller);

@@ -1,5 +1,6 @@
 /** The one list of tasks that need a person, over all runs. `skein status`, `skein review`, the inbox and MCP show it. */
 import { errorMessage } from '../../core/kernel/errors.ts';
+import { readCaller } from '../../features/run/caller.ts';
 import { ReadyTasks, type TaskProgress } from '../../features/run/delivery/ready-tasks.ts';
 import type { RunOutline, TaskOutline } from './run-outline.ts';
 import { readOutline, type Site, storedRunNumbers } from './run-records.ts';
@@ -25,6 +26,7 @@ export async function readTaskList(site: Site, only?: string): Promise<TaskList>
   const runs: { readonly outline: RunOutline; readonly progress: TaskProgress }[] = [];
   const unreadable: string[] = [];
   for (const run of (await storedRunNumbers(site)).filter((one) => one === (only ?? one))) {
+    if (readCaller(site.places, run)?.isReleased === true) continue;
     const outline = await readOutline(site, run);
     // A run without a record is starting, or never did.
     if (!outline.ok && outline.problem.kind === 'missing') unreadable.push(outline.problem.what);
