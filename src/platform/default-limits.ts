@@ -14,6 +14,9 @@ const FILES = 65_536;
 const AGENT_MEMORY_BYTES = 1.5 * 1024 ** 3; // the measured memory use of a coding agent with its tools
 const AGENTS_PER_CORE = 2; // an agent mostly waits for its model
 
+/** The default daily budget of the commands that start runs without a person: `watch`, `mcp --run` and `a2a`. */
+export const UNATTENDED_DAILY_USD = 20;
+
 export const NO_ALLOWANCES: Allowances = { all: {}, each: {}, agents: [] };
 
 /** The default limits for this machine. If the user set a cost limit (`costMax`), the default cost limit is left out. */

@@ -10,9 +10,16 @@ interface Section {
 
 /**
  * Not for users. `SKEIN_EXEC` marks the processes of one execution, so that the process supervisor can find them all. The HTTP
- * API sets `SKEIN_ON_BEHALF_OF` for a command that it runs on a person's behalf.
+ * API sets `SKEIN_ON_BEHALF_OF` for a command that it runs on a person's behalf, and the MCP and A2A servers set
+ * `SKEIN_FOR_CLIENT`.
  */
-export const INTERNAL: readonly string[] = ['SKEIN_EVENTS', 'SKEIN_EXEC', 'SKEIN_INSIDE_RUNNER', 'SKEIN_ON_BEHALF_OF'];
+export const INTERNAL: readonly string[] = [
+  'SKEIN_EVENTS',
+  'SKEIN_EXEC',
+  'SKEIN_FOR_CLIENT',
+  'SKEIN_INSIDE_RUNNER',
+  'SKEIN_ON_BEHALF_OF',
+];
 
 /** Read only to tell the user that they were removed. */
 export const REMOVED: readonly string[] = ['SKEIN_REVIEWER_TESTS'];

@@ -790,7 +790,7 @@ export interface StartOptions {
 export interface DailyBudgetOptions {
   readonly costDayMax?: number | null | undefined;
   /** Its source, unless that is a flag or an argument. It decides whether the run's stored budget takes precedence. */
-  readonly costDayFrom?: 'environment' | 'skein.yaml' | undefined;
+  readonly costDayFrom?: 'environment' | 'skein.yaml' | 'default' | undefined;
 }
 
 /** New limits for a run that is resumed. The fields have the units of those in `RunRequest`. */

@@ -100,10 +100,20 @@ const agentChoice: OptionRule = (value, name) => {
   return is.object(value, name) ?? textError ?? texts(args, `${name}.args`) ?? texts(capabilities, `${name}.capabilities`);
 };
 
-const costDayFrom = is.oneOf('environment', 'skein.yaml');
+const costDayFrom = is.oneOf('environment', 'skein.yaml', 'default');
 const failOn = is.optional(is.oneOf('open', 'none'));
 const forge = is.oneOf('github', 'gitlab', 'gitea');
 const limit = is.nullable(amount);
+/** The limits that both a start and a resume take. */
+const LIMITS = {
+  agentsMax: limit,
+  attemptsMax: limit,
+  wallTimeMs: limit,
+  costMax: limit,
+  costDayMax: limit,
+  costDayFrom,
+  allowances: is.object,
+};
 /** Checks names and types. Planning checks the values, and all of what is `is.anything` here, and reports them as problems. */
 const requestShape = is.shape<RunRequest>({
   tasks: is.listOf(givenTask),
@@ -126,14 +136,8 @@ const requestShape = is.shape<RunRequest>({
   checks: is.nullable(is.listOf(is.object)),
   setup: is.nullable(text),
   scopes: texts,
-  agentsMax: limit,
+  ...LIMITS,
   checksMax: limit,
-  attemptsMax: limit,
-  wallTimeMs: limit,
-  costMax: limit,
-  costDayMax: limit,
-  costDayFrom,
-  allowances: is.object,
   machines: texts,
   passEnv: texts,
   allow: texts,
@@ -169,16 +173,7 @@ const startOptions = is.shape<StartOptions>({
   record: is.boolean,
   listen,
 });
-const resumeLimits = is.shape<ResumeLimits>({
-  agentsMax: limit,
-  attemptsMax: limit,
-  wallTimeMs: limit,
-  costMax: limit,
-  costDayMax: limit,
-  costDayFrom,
-  allowances: is.object,
-  shownCostMax: amount,
-});
+const resumeLimits = is.shape<ResumeLimits>({ ...LIMITS, shownCostMax: amount });
 const resumeOptions = is.shape<ResumeOptions>({ failOn, machines: texts, listen, key: maybeText, by: text });
 const RESOLVE = { resolve: is.boolean, costDayMax: micros, costDayFrom, onResolve: is.function };
 const publishOptions = is.optional(is.shape<PublishOptions>({ ...RESOLVE, forge, remote: text, base: text }));

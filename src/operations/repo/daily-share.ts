@@ -71,16 +71,23 @@ export function withRecordedSpending(site: Site, live: LiveRun): LiveRun {
   return { ...live, ended };
 }
 
-/** A budget from skein.yaml follows that file. Any other stays until it is given again, and a variable never raises a flag's. */
+/**
+ * A budget from skein.yaml, or the default in its place, follows that file. Any other stays until it is given again, and a
+ * variable never raises a flag's.
+ */
 function chooseBudget(
   stored: DailyBudget | undefined,
   { costDayMax = null, costDayFrom: from }: DailyBudgetOptions,
 ): DailyBudget | undefined {
   const given = costDayMax === null ? undefined : { max: costDayMax, ...(from === undefined ? {} : { from }) };
   if (stored === undefined) return given;
-  if (from === 'skein.yaml') return stored.from === from ? given : stored;
+  if (followsFile(from)) return followsFile(stored.from) ? given : stored;
   if (given === undefined) return stored;
   return from === 'environment' && stored.from === undefined && stored.max <= given.max ? stored : given;
+}
+
+function followsFile(from: DailyBudget['from']): boolean {
+  return from === 'skein.yaml' || from === 'default';
 }
 
 async function readRuns(site: Site): ReturnType<DailyBudgetStore['runs']> {

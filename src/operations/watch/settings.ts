@@ -1,7 +1,14 @@
 /** The settings of `skein watch` that can change while it runs, and how a fleet follows them. */
+import { UNATTENDED_DAILY_USD } from '../../platform/default-limits.ts';
 import type { RunSettings } from '../coding/options.ts';
 
-export const WATCH_DEFAULTS = { rounds: 5, maxCostUsd: 5, dailyBudgetUsd: 20, intervalMs: 30_000, concurrency: 4 } as const;
+export const WATCH_DEFAULTS = {
+  rounds: 5,
+  maxCostUsd: 5,
+  dailyBudgetUsd: UNATTENDED_DAILY_USD as number,
+  intervalMs: 30_000,
+  concurrency: 4,
+} as const;
 const REOPENING_MS = 5000;
 
 export interface TeamRules {

@@ -117,7 +117,7 @@ async function openRunBackend(sdk: Sdk, { repository, cwd, runFlags }: RunOption
   const records = await openSurfaceRecords(repository, 'a2a');
   if (!records.ok) return records;
   // `Calls` starts `skein` commands as child processes.
-  const calls = new Calls(cwd);
+  const calls = new Calls(cwd, { isForClient: true });
   const tasks = new DurableTaskStore(records.value, sdk);
   const buses = new sdk.DefaultExecutionEventBusManager();
   const executor = new RunExecutor({ sdk, calls, flags: runFlags, tasks, buses });

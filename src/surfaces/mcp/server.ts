@@ -47,7 +47,7 @@ export async function serveMcp(options: McpOptions): Promise<Outcome<{ close(): 
   }
   if (attempt !== null) return { ok: true, value: await serveMemoryTools(attempt) };
   const { McpServer, fromJsonSchema, serveStdio, StdioServerTransport } = sdk;
-  const calls = new Calls(surface.cwd);
+  const calls = new Calls(surface.cwd, { isForClient: runFlags !== null });
   // `recall` and `learn` run one at a time, because both may open the same memory.
   let last: Promise<unknown> = Promise.resolve();
   const serialized = (call: () => Promise<unknown>): Promise<unknown> => (last = last.catch(() => {}).then(call));

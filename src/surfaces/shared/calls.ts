@@ -31,10 +31,13 @@ export function cliArguments(args: readonly string[]): string[] {
 
 export class Calls {
   readonly #cwd: string;
+  readonly #variables: NodeJS.ProcessEnv;
   readonly #open = new Set<ChildProcess>();
 
-  constructor(cwd: string) {
+  /** With `isForClient`, a program asks for the commands instead of a person, and runs have a daily budget by default. */
+  constructor(cwd: string, { isForClient = false }: { readonly isForClient?: boolean } = {}) {
     this.#cwd = cwd;
+    this.#variables = { SKEIN_OUTPUT: undefined, SKEIN_FOR_CLIENT: isForClient ? '1' : undefined };
   }
 
   /**
@@ -50,7 +53,7 @@ export class Calls {
     stdin: string | ((identity: ProcessIdentity | null) => Promise<string>) = '',
     env: NodeJS.ProcessEnv = process.env,
   ): Call {
-    const child = spawn(process.execPath, cliArguments(args), { cwd: this.#cwd, env: { ...env, SKEIN_OUTPUT: undefined } });
+    const child = spawn(process.execPath, cliArguments(args), { cwd: this.#cwd, env: { ...env, ...this.#variables } });
     child.stdin.on('error', () => {}); // a child that exits without reading its input reports the reason itself
     if (typeof stdin === 'string') {
       child.stdin.end(stdin);

@@ -10,11 +10,13 @@ import { BIN } from '../../support/cli.ts';
 const top = repository('mcp', { 'sum.js': 'sum("teh");\n', 'skein.yaml': 'checks: ["grep -q sum sum.js"]\n' });
 const open: Client[] = [];
 
-async function connect(...flags: string[]): Promise<Client> {
+const connect = (...flags: string[]) => connectIn(top, flags);
+
+async function connectIn(cwd: string, flags: string[]): Promise<Client> {
   const client = new Client({ name: 'test', version: '1' });
   const env = { PATH: process.env.PATH!, HOME: '/nonexistent', SKEIN_CACHE: process.env.SKEIN_CACHE! };
   const args = [BIN, 'mcp', ...flags];
-  await client.connect(new StdioClientTransport({ command: process.execPath, args, cwd: top, env, stderr: 'inherit' }));
+  await client.connect(new StdioClientTransport({ command: process.execPath, args, cwd, env, stderr: 'inherit' }));
   open.push(client);
   return client;
 }
@@ -96,6 +98,18 @@ describe('skein mcp', () => {
     });
     expect(heard.some((line) => line.includes('"type":"landed"'))).toBe(true);
     expect(git(top, 'show', 'skein/1:sum.js')).toBe('sum("the");');
+  });
+
+  it('stops starting runs at 20 USD a day, until skein.yaml allows more', { timeout: 120_000 }, async () => {
+    const settings = 'checks: ["true"]\nagents:\n  dear: { command: "date +%N >note.txt", price: 15 }\n';
+    const project = repository('mcp-daily', { 'skein.yaml': settings });
+    const client = await connectIn(project, ['--run', '--agent', 'dear']);
+    const run = async (task) => (await call(client, 'run', { tasks: [task] })).said;
+
+    expect(await run('Write a note')).toMatchObject({ landed: 1, limits: { costDayMax: 20_000_000 } });
+    expect(await run('Write another')).toMatchObject({ kind: 'policy', next: expect.stringContaining('--max-cost-day') });
+    writeFileSync(join(project, 'skein.yaml'), `${settings}limits: { cost-day: 40 }\n`);
+    expect(await run('Write another')).toMatchObject({ landed: 1, limits: { costDayMax: 40_000_000 } });
   });
 
   it("shows a change that needs review, which the task's text cannot waive", async ({ annotate }) => {

@@ -317,7 +317,7 @@ export const Limits = Type.Object(
         {
           max: Count,
           ceiling: Count,
-          from: Type.Optional(Type.Union([Type.Literal('environment'), Type.Literal('skein.yaml')])),
+          from: Type.Optional(Type.Union([Type.Literal('environment'), Type.Literal('skein.yaml'), Type.Literal('default')])),
         },
         closed,
       ),

@@ -7,6 +7,7 @@ import type { Static } from 'typebox';
 import type { AgentChoice, CheckChoice, Origin, ResumeLimits, RunRequest } from '../types.ts';
 import type { GoalPack } from '../goals/engine/goal-types.ts';
 import type { Allowances, Outcome } from '../../../platform/index.ts';
+import { UNATTENDED_DAILY_USD } from '../../../platform/default-limits.ts';
 import { NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
 import { REVIEW_KINDS, type ReviewKind, ROUTING_STRATEGIES } from '../../../core/protocol/runs/run-options.ts';
 import { type TaskReading, READINGS } from '../../../core/protocol/runs/task-readings.ts';
@@ -99,6 +100,8 @@ export function resolveSettings(flags: Overrides, env: Env, file: SkeinFile): Ou
   if (!costMax.ok) return costMax;
   const costDayMax = read(LIMIT.costDayMax, limits['cost-day']);
   if (!costDayMax.ok) return costDayMax;
+  // Nobody confirms the runs that an MCP or A2A client starts, so their total is never unlimited.
+  const usesDailyDefault = costDayMax.value.value === null && env.SKEIN_FOR_CLIENT === '1';
 
   const agentLimits = Object.fromEntries(Object.entries(file.agents ?? {}).map(([name, agent]) => [name, agent.limits]));
   const allowances = resolveAllowances(flags, { run: limits.run, each: limits.each, agents: agentLimits });
@@ -116,7 +119,7 @@ export function resolveSettings(flags: Overrides, env: Env, file: SkeinFile): Ou
       attemptsMax: attemptsMax.value,
       wallTimeMs: wallTimeMs.value,
       costMax: costMax.value,
-      costDayMax: costDayMax.value,
+      costDayMax: usesDailyDefault ? { value: UNATTENDED_DAILY_USD * 1e6, from: 'default' } : costDayMax.value,
       allowances: allowances.value,
       failOnOpen: failOn === 'open',
       ...(failOn === '' ? {} : { failOn }),
@@ -127,7 +130,7 @@ export function resolveSettings(flags: Overrides, env: Env, file: SkeinFile): Ou
 /** The daily budget of these settings, with its source. If none is set, that is what skein.yaml says. */
 export function dailyBudgetOptions({ costDayMax: { value, from } }: Settings): Pick<RunRequest, 'costDayMax' | 'costDayFrom'> {
   if (from === 'flag') return { costDayMax: value };
-  return { costDayMax: value, costDayFrom: from === 'environment' ? from : 'skein.yaml' };
+  return { costDayMax: value, costDayFrom: value === null ? 'skein.yaml' : from };
 }
 
 function example(limit: Limit): string {

@@ -115,7 +115,9 @@ export async function prepare(
   if (access?.ok === false) return access;
   const grants = await withIncludedFiles(access?.value, opened.top);
   if (!grants.ok) return grants;
-  const costProblem = unknownCostProblem([...userAgents, ...reviewers.value], request);
+  // Only a limit that the user set refuses a script that reports no cost.
+  const ownLimits = costDayFrom === 'default' ? { ...request, costDayMax: null } : request;
+  const costProblem = unknownCostProblem([...userAgents, ...reviewers.value], ownLimits);
   if (costProblem !== null) return { ok: false, problem: costProblem };
 
   const found = agentsOnPath(path);

@@ -10,6 +10,8 @@ import { COUNT, custom, HTTP_URL, integer, ADDRESS, DATE, number, oneOf, type Pa
 import { CLUSTER, forSubcommands, ON_CLUSTER_FLEET, HOME, NO_SUBCOMMAND, RUN, YES } from '../../shared/flags.ts';
 import type { Commands } from './command.ts';
 
+const SERVED_RUN: typeof RUN = { ...RUN, 'max-cost-day': { ...RUN['max-cost-day']!, default: '20' } };
+
 /** The flags with which `skein mcp` and `skein a2a` select a fleet to offer to their clients. */
 const EXPOSED_FLEET = {
   fleet: { type: 'string', value: 'NAME', help: 'Let clients send messages to this running fleet' },
@@ -479,7 +481,7 @@ export const INTEGRATIONS: Commands = {
     flags: {
       run: { type: 'boolean', help: 'Let the client start runs. The flags of `skein run` apply only with this flag' },
       ...EXPOSED_FLEET,
-      ...RUN,
+      ...SERVED_RUN,
     },
     commonFlags: ['run', 'fleet', 'agent', 'check', 'max-cost'],
     examples: [
@@ -513,7 +515,7 @@ export const INTEGRATIONS: Commands = {
         default: 'the listening address',
       },
       ...EXPOSED_FLEET,
-      ...RUN,
+      ...SERVED_RUN,
     },
     commonFlags: ['listen', 'public-url', 'fleet', 'agent', 'check', 'max-cost'],
     examples: [
