@@ -1,7 +1,7 @@
 /** Cost limits with the real agent programs and no price set, measured by the provider's own meter. */
 import { once } from 'node:events';
 import { describe, expect, it } from 'vitest';
-import { isAiderInstalled } from './install-agents.ts';
+import { areAgentsInstalled, isAiderInstalled } from './install-agents.ts';
 import { hasRealAgents, type IsolatedMachine, isolatedMachine, MODEL_URL } from './isolated-machine.ts';
 import { matrix } from '../seeds.ts';
 
@@ -198,3 +198,24 @@ describe.skipIf(!hasRealAgents)('cost limits (needs root and the agent programs)
     expect(notes.join('\n')).toMatch(/only between attempts[^]*far too low.*about \$0\.32/);
   });
 });
+
+const hasOpenCode = areAgentsInstalled(['opencode']) && process.getuid?.() === 0;
+
+it.skipIf(!hasOpenCode).for([
+  ['opencode', undefined],
+  ['opencode', '{"task":"allow","*":"allow","webfetch":"deny"}'],
+  ['acp:opencode acp', undefined],
+])(
+  '%s is offered no sub-agents, with the permissions %s (needs root and OpenCode)',
+  { timeout: 180_000 },
+  async ([agent, permissions]) => {
+    await using machine = await isolatedMachine({ files: FILES });
+    if (permissions !== undefined) machine.env.OPENCODE_PERMISSION = permissions;
+    const { output } = await skein(machine, ['run', 'tasks.md', '--agent', agent, '--max-attempts', '1']);
+
+    const tools = machine.model.requests.flatMap((request) => request.tools);
+    expect(tools, output).toContain('read');
+    expect(tools).not.toContain('task');
+    expect(tools.includes('webfetch')).toBe(permissions === undefined);
+  },
+);

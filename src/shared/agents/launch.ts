@@ -223,10 +223,11 @@ export async function prepareLaunch(
       attachments: attached.paths,
       env,
     });
+    const presetEnv = { ...command.env, ...env };
     return {
       ...common,
       argv: expandCommand(command.argv, { ...values, session }),
-      env: { ...command.env, ...env },
+      env: preset.countableEnvironment?.(presetEnv) ?? presetEnv,
       // If no argument has a placeholder for the prompt, the program reads the prompt from stdin.
       ...(promptArguments.some((word) => word.includes('{')) ? {} : { stdin: fullValues.prompt }),
       ...(preset.newSession === undefined ? {} : { session }),

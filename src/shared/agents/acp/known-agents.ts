@@ -3,6 +3,7 @@
  * protocol.
  */
 import { basename } from 'node:path';
+import { withoutSubAgents } from '../presets/programs/opencode.ts';
 
 export interface KnownAgent {
   /**
@@ -13,6 +14,8 @@ export interface KnownAgent {
   readonly install: string;
   /** Default environment variables. Values that the user passes take precedence. */
   readonly env?: (isSandboxed: boolean) => Readonly<Record<string, string>>;
+  /** As in a preset. */
+  readonly countableEnvironment?: (env: NodeJS.ProcessEnv) => NodeJS.ProcessEnv;
   /** The session mode that disables the agent's own sandbox, which cannot start inside Skein's. */
   readonly sandboxedMode?: string;
   /** The agent reads its API key without an `authenticate` request, and that request would overwrite the user's stored login. */
@@ -34,6 +37,7 @@ const OPENCODE: KnownAgent = {
   install: 'npm install -g opencode-ai',
   // By default OpenCode runs commands and web requests without asking for permission.
   env: (isSandboxed) => (isSandboxed ? {} : { OPENCODE_PERMISSION: '{"bash":"ask","webfetch":"ask"}' }),
+  countableEnvironment: withoutSubAgents,
   hasPartialTokens: true,
 };
 const CLAUDE: KnownAgent = {

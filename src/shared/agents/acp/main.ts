@@ -24,7 +24,8 @@ const isSandboxed = job.sandbox === 'full';
 const print = (line: AcpLine): void => void process.stdout.write(`${JSON.stringify(line)}\n`);
 const warn = (line: string): void => void process.stderr.write(`${line}\n`);
 
-const env = { ...knownAgent?.env?.(isSandboxed), ...process.env };
+const givenEnv = { ...knownAgent?.env?.(isSandboxed), ...process.env };
+const env = knownAgent?.countableEnvironment?.(givenEnv) ?? givenEnv;
 const child = spawn(program, args, { env, stdio: ['pipe', 'pipe', 'inherit'] });
 const exited = new Promise<string>((resolve) => {
   child.on('error', (error) => resolve(`could not be started: ${error.message}`));

@@ -65,6 +65,8 @@ export interface PresetTraits {
   readonly commands: { readonly allow: string; readonly allowedBy: RegExp } | undefined;
   /** The paid calls that appear neither in the program's output nor in its `journal`. */
   readonly uncountedCalls: string | undefined;
+  /** Changes the program's final environment so that it makes no paid call that it would not report. */
+  readonly countableEnvironment?: (env: Readonly<Record<string, string>>) => Readonly<Record<string, string>>;
   /** Whether the program may store its login in the macOS keychain, which the sandbox hides from all others. */
   readonly usesKeychain: boolean;
   /** What to do after a login error, for a program whose login is in the Linux credential store, which the sandbox hides. */

@@ -76,7 +76,8 @@ export const opencode: PresetTraits = {
   ],
   directories: undefined,
   commands: { allow: '--auto', allowedBy: / --(?:auto|dangerously-skip-permissions)\b/ },
-  uncountedCalls: 'the calls of its sub-agents',
+  uncountedCalls: undefined,
+  countableEnvironment: withoutSubAgents,
   usesKeychain: false,
   hiddenLoginRemedy: undefined,
   subscription: undefined,
@@ -99,6 +100,15 @@ export const opencode: PresetTraits = {
     transcribeLine: null,
   },
 };
+
+/** Denies the tool that starts sub-agents, whose calls OpenCode does not report. The user's other permissions stay. */
+export function withoutSubAgents<Env extends Readonly<Record<string, string | undefined>>>(env: Env): Env {
+  const given = parse(env['OPENCODE_PERMISSION'] || '{}');
+  if (given === null) return env; // OpenCode reports the invalid value
+  // The last rule that matches wins.
+  const { task: _task, ...others } = given;
+  return { ...env, OPENCODE_PERMISSION: JSON.stringify({ ...others, task: 'deny' }) };
+}
 
 function usageParser(state: MutableUsage): (line: string) => void {
   return (line) => {
