@@ -45,7 +45,7 @@ export interface GuardrailPack {
    * halts.
    */
   readonly haltOnBreach: boolean;
-  /** The pack's other settings, by `<section>.<key>`. Flows and alerts read them, but policies do not. */
+  /** The keys that are no limits, by `<section>.<key>`. They are part of the hash that reviewers have signed. */
   readonly settings: Readonly<Record<string, string | boolean>>;
 }
 
@@ -70,6 +70,11 @@ const STRING_KEYS = new Set(['hedging.fallback_strategy']);
 const INTEGER_KEYS = new Set(['alerts.p95_latency_ms_threshold']);
 const TOP_LEVEL_KEYS = new Set(['name', 'owner', 'review_cadence_days', 'last_review', 'opa_bundle']);
 const SECTIONS = new Set(['daily_limits', 'per_symbol', 'checks', 'hedging', 'alerts']);
+
+/** The keys of a valid pack that have no effect. A set that was activated with them still loads, but no new set may have them. */
+export function unenforcedKeys({ settings }: GuardrailPack): string[] {
+  return Object.keys(settings).filter((key) => !key.startsWith('checks.'));
+}
 
 /** Validates a pack. `toml` is the parsed file, with dates as strings. */
 export function readPack(toml: unknown): PackResult {

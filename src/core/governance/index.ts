@@ -7,7 +7,7 @@ export { EntityRef } from './values.ts';
 export { EntityStore, readEntities, readEntityRef, readRecord } from './entities.ts';
 export { compilePolicies } from './compile.ts';
 export { type PolicyEvaluation, decide, type PolicyRequest, withActions } from './decide.ts';
-export { type GuardrailPack, readPack, reviewDue } from './guardrails.ts';
+export { type GuardrailPack, readPack, reviewDue, unenforcedKeys } from './guardrails.ts';
 export { typedRecord } from './typed-values.ts';
 export {
   entityTypeErrors,

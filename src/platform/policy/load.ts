@@ -14,6 +14,7 @@ import {
   readPack,
   readReviewers,
   reviewDue,
+  unenforcedKeys,
 } from '../../core/governance/index.ts';
 import { checkArgument, is } from '../../core/kernel/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
@@ -68,9 +69,9 @@ export async function loadPolicy(folder: string, now: number): Promise<Outcome<L
   const problems: string[] = [];
   const packs = packFiles.flatMap(({ file, toml }): readonly GuardrailPack[] => {
     const pack = readPack(toml);
-    if (pack.ok) return [pack.pack];
-    problems.push(...pack.problems.map((each) => `${file}: ${each}`));
-    return [];
+    const faults = pack.ok ? unenforcedKeys(pack.pack).map((key) => `${key} would not be enforced: remove it`) : pack.problems;
+    problems.push(...faults.map((each) => `${file}: ${each}`));
+    return pack.ok ? [pack.pack] : [];
   });
   const cases = readCases(caseFiles, now);
   if (!cases.ok) problems.push(...cases.problems.map((each) => `tests/${each}`));

@@ -240,6 +240,19 @@ describe('skein policy', () => {
     expect((await run('check')).text).toContain('last_review 2126-11-18 is in the future');
   });
 
+  it.each([
+    ['opa_bundle', 'opa_bundle = "risk.tar.gz"'],
+    ['hedging.fallback_strategy', '[hedging]\nfallback_strategy = "synthetic_future"'],
+    ['alerts.breach_page', '[alerts]\nbreach_page = true'],
+  ])('refuses a pack with %s, which would not be enforced', async (key, text) => {
+    const { policy } = desk('unenforced', []);
+    const head = 'name = "stops.v1"\nowner = "ann"\nreview_cadence_days = 7\nlast_review = "2026-11-18"\n';
+    writeFileSync(join(policy, 'trading-risk.toml'), `${head}${text}\n`);
+    expect((await loadPolicy(policy, NOON)).problem.details).toEqual([
+      `trading-risk.toml: ${key} would not be enforced: remove it`,
+    ]);
+  });
+
   it('reports all errors at once: an unknown TOML key, a Cedar template, a float and a rule that violates the schema', async () => {
     const { run, policy } = desk('wrong', [alice, boris]);
     appendFileSync(join(policy, 'trading-risk.toml'), '\n[daily_limitz]\nmax_loss_pct = 1\n');
