@@ -11,14 +11,22 @@ const CHECKS_MAX = 256;
 const NAME_MAX = 200;
 const COMMAND_MAX = 16_384;
 
+export const TOO_MANY_CHECKS: Unavailable = {
+  check: 'the checks',
+  cause: `there are more than ${CHECKS_MAX}, and the rest would not run`,
+  todo: 'list fewer commands that cover them under checks: in skein.yaml',
+};
+
 export class CheckList {
   readonly checks: work.CheckSpec[] = [];
   readonly notes: string[] = [];
   readonly unavailable: Unavailable[] = [];
+  /** Whether a check was left out because the list is full. */
+  isOverfull = false;
 
   /** Adds a check, unless it is a duplicate or exceeds a limit. */
   readonly add = (check: NewCheck): void => {
-    const { checks, notes, unavailable } = this;
+    const { checks, unavailable } = this;
     if (check.command.length > COMMAND_MAX) {
       unavailable.push({
         check: check.name,
@@ -44,8 +52,7 @@ export class CheckList {
     }
 
     if (checks.length >= CHECKS_MAX) {
-      const note = `more than ${CHECKS_MAX} checks: the rest is not run; name the ones that matter under checks: in skein.yaml`;
-      if (!notes.includes(note)) notes.push(note);
+      this.isOverfull = true;
       return;
     }
 

@@ -383,3 +383,18 @@ describe('checks: in skein.yaml', () => {
     expect(found.checks.map((check) => check.name)).toEqual(['a', 'a (2)']);
   });
 });
+
+describe('a repository with many packages', () => {
+  const packages = (count: number): Files =>
+    Object.fromEntries(Array.from({ length: count }, (_, n) => [`p${n}/package.json`, { scripts: { test: 'node --test' } }]));
+
+  it('gets a check for each of them', async () => {
+    const { checks, untested } = await detect(packages(100));
+    expect(checks).toHaveLength(100);
+    expect(untested).toEqual([]);
+  });
+
+  it('stops a run if they need more checks than a run can have', async () => {
+    expect((await detect(packages(257))).untested).toMatchObject([{ cause: expect.stringContaining('more than 256') }]);
+  });
+});

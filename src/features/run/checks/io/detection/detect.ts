@@ -10,7 +10,7 @@ import { withoutLauncher } from '../jobs/installs.ts';
 import type { JobChecks } from '../jobs/job-checks.ts';
 import { isStatic } from '../selection/static-checks.ts';
 import { appliesMigrations, composeJob, projectJob, withConfigured } from '../services/jobs.ts';
-import { CheckList, type NewCheck } from './check-list.ts';
+import { CheckList, type NewCheck, TOO_MANY_CHECKS } from './check-list.ts';
 import { manifestChecks, type Project } from './manifest-checks.ts';
 import { notRunNotes } from './other-scripts.ts';
 import {
@@ -110,7 +110,10 @@ export async function detectChecks(
   for (const check of jobs?.checks ?? []) add(check);
 
   for (const check of config.checks ?? []) add(listedCheck(typeof check === 'string' ? { run: check } : check));
-  const untested = isListed ? [] : await addManifestChecks(list, { top, tree, packages, packageManager, path, env }, jobs);
+  const untested: Unavailable[] = isListed
+    ? []
+    : await addManifestChecks(list, { top, tree, packages, packageManager, path, env }, jobs);
+  if (list.isOverfull) untested.push(TOO_MANY_CHECKS);
 
   // Git-ignored generated files such as `_version.py`, which a fresh checkout would lack.
   const generated = await versionFiles(top);
@@ -160,6 +163,7 @@ async function addManifestChecks(list: CheckList, project: Project, jobs: JobChe
   const stepNames = new Set(list.checks.map(({ name }) => name));
   for (const check of manifest.list.checks) if (!stepNames.has(check.name) || check.kind === 'build') list.add(check);
   const notRun = manifest.notRun.filter(({ name }) => !stepNames.has(name));
+  list.isOverfull ||= manifest.list.isOverfull;
   list.unavailable.push(...manifest.list.unavailable);
   list.notes.push(...manifest.list.notes, ...notRunNotes(notRun));
   const skipped = [...(jobs?.omittedTests ?? []), ...notRun.filter(({ runsTests }) => runsTests)];

@@ -6,7 +6,7 @@ import { shellWord } from '../../../../../core/kernel/shell-quote.ts';
 import { splitChain, splitWords } from '../../../../../shared/agents/split-words.ts';
 import { table, type Table } from '../../../../../shared/workspace/environment/install/files.ts';
 import { type Buildable, entryPoints } from './built-packages.ts';
-import { matchesWorkspaceGlob, pathInDirectory, PACKAGES_MAX } from './projects.ts';
+import { matchesWorkspaceGlob, pathInDirectory } from './projects.ts';
 import { programArgs } from './script.ts';
 import { INSTALL, onPath } from './tools.ts';
 import type { Tree } from './tree.ts';
@@ -65,12 +65,9 @@ export async function findJsPackages(tree: Tree, files: ReadonlySet<string>, not
       LOCKS.some(([file]) => files.has(pathInDirectory(directory, file))) ||
       (root === null && directory.split('/').length <= 2),
   );
-  if (chosen.length > PACKAGES_MAX) {
-    notes.push(`${chosen.length} packages: only the first ${PACKAGES_MAX} are checked one by one`);
-  }
 
   const found: Package[] = root === null ? [] : [root];
-  for (const directory of chosen.slice(0, PACKAGES_MAX)) {
+  for (const directory of chosen) {
     const one = await packageAt(directory, isMember(directory));
     if (one !== null) found.push(one);
   }

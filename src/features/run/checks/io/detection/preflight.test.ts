@@ -88,9 +88,9 @@ it('detects CTest instead of a make target, and a multi-project Gradle build onc
   expect(checks.every(isDetected)).toBe(true);
 });
 
-it('says once that there are too many checks', async () => {
-  const { notes } = await detect({}, { config: { checks: Array.from({ length: 260 }, (_, n) => `echo ${n}`) } });
-  expect(notes).toEqual([expect.stringContaining('more than 256 checks')]);
+it('stops a run that lists too many checks', async () => {
+  const { untested } = await detect({}, { config: { checks: Array.from({ length: 260 }, (_, n) => `echo ${n}`) } });
+  expect(untested).toMatchObject([{ cause: expect.stringContaining('more than 256') }]);
 });
 
 describe.skipIf(spawnSync('python3', ['-c', 'import venv']).status !== 0)('declared test dependencies (needs python3)', () => {

@@ -3,9 +3,6 @@ import { posix } from 'node:path';
 import { parseJson } from '../../../../../core/kernel/parse-json.ts';
 import { table, type Table } from '../../../../../shared/workspace/environment/install/files.ts';
 
-/** Packages beyond this number are not checked individually. */
-export const PACKAGES_MAX = 64;
-
 /** Returns the project roots: directories that contain one of the files in `names` and are not inside another such directory. */
 export function projectRoots(files: ReadonlySet<string>, names: readonly string[]): string[] {
   const found = [...files]
@@ -20,7 +17,7 @@ export function projectRoots(files: ReadonlySet<string>, names: readonly string[
   for (const directory of found) {
     if (!roots.some((top) => top === '' || top === directory || directory.startsWith(`${top}/`))) roots.push(directory);
   }
-  return roots.slice(0, PACKAGES_MAX);
+  return roots;
 }
 
 /**

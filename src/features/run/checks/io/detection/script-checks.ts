@@ -5,7 +5,7 @@
 import type { work } from '../../../../../core/contracts/index.ts';
 import { splitChain } from '../../../../../shared/agents/split-words.ts';
 import type { Package, PackageManager } from './packages.ts';
-import { pathInDirectory, checkLabel, PACKAGES_MAX } from './projects.ts';
+import { pathInDirectory, checkLabel } from './projects.ts';
 import { type Part, toOneShotCommand, expandScript, classifyCommand, programArgs, NON_CHECK_SCRIPT } from './script.ts';
 import type { Unavailable } from './tools.ts';
 import type { Tree } from './tree.ts';
@@ -44,7 +44,7 @@ export interface ScriptChecks {
 /** Whether a test runner's config sets `reporters`. A command line option would replace them and change what the check does. */
 export async function hasReporters(tree: Tree): Promise<boolean> {
   const configs = tree.treeFiles.filter((file) => /(?:^|\/)(?:vite|vitest|jest)\.config\.[cm]?[jt]s(?:on)?$/.test(file));
-  for (const file of configs.slice(0, PACKAGES_MAX)) if (/\breporters\b/.test((await tree.readFile(file)) ?? '')) return true;
+  for (const file of configs) if (/\breporters\b/.test((await tree.readFile(file)) ?? '')) return true;
   return false;
 }
 
