@@ -14,9 +14,9 @@ export function runsDocument(rows: readonly RunRow[]): object {
   return { schema: 'skein.runs.v1', runs: rows.map((row) => ({ ...row, startedAt: iso(row.startedAt) })) };
 }
 
-export function explanationDocument(subject: string, { run, lines, left }: Explained): object {
+export function explanationDocument(subject: string, { run, lines, left, mismatches = [] }: Explained): object {
   const steps = lines.map(({ plain: _plain, attempt: _attempt, ...line }) => ({ ...line, at: iso(line.at) }));
-  return { schema: 'skein.explanation.v1', run, subject, steps, left };
+  return { schema: 'skein.explanation.v1', run, subject, steps, left, ...(mismatches.length > 0 && { mismatches }) };
 }
 
 export function verificationDocument(verified: Verification): object {

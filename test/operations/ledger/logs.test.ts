@@ -22,6 +22,7 @@ import type { RecordWrite, Actor } from '../../../src/core/ports/index.ts';
 import { defineContract, KeyChain, succeedKey, Type } from '../../../src/core/protocol/index.ts';
 import { openCrypto, openSeed, readWithEntries } from '../../../src/runtime/embedded/index.ts';
 import { readProcessIdentity } from '../../../src/runtime/embedded/process-identity.ts';
+import { runInProcess } from '../../features/run/process.ts';
 import { fleetOf, git, repository, request, runToEnd, shell } from '../../features/run/repositories.ts';
 
 const FILES = { 'sum.js': '// teh sum\n', 'check.sh': 'grep -q . sum.js\n', 'skein.yaml': 'checks: ["sh check.sh"]\n' };
@@ -181,6 +182,17 @@ describe('a replay', () => {
 });
 
 describe('an explanation', () => {
+  it('exits with 1 if the records differ from the ledger', async () => {
+    await withChanged(
+      `UPDATE record SET value = replace(value, 'Correct the typo', 'Add a typo') WHERE "table" = 'task'`,
+      async () => {
+        const { code, stdout } = await runInProcess(top, ['explain', task]);
+        expect(JSON.parse(stdout).mismatches).toEqual(expect.arrayContaining([expect.stringContaining('in the ledger')]));
+        expect(code).toBe(1);
+      },
+    );
+  });
+
   it('traces a task from its request to its commit, in order and with who decided', async () => {
     const { lines, left } = value(await fleet.explain('1', task));
     expect(left).toBe(0);

@@ -57,11 +57,11 @@ export async function explainCommand(given: Parsed, surface: Surface): Promise<R
       heading.filter((part) => part !== '').join('  '),
       ...(story.length === 0 ? traceLines(lines, isHalt, style) : story.flatMap((one) => passageLines(one, start, style))),
       ...(left > 0 ? [style.paint('dim', `  and ${left} more recorded steps, which are not shown`)] : []),
-      ...mismatches.map((mismatch) => style.paint('alarm', clean(`warning: ${mismatch}; see skein verify ${run}`))),
+      ...mismatches.map((mismatch) => style.paint('alarm', clean(`${mismatch}; see skein verify ${run}`))),
       ...(story.length === 0 ? [] : [style.paint('dim', clean(`every recorded step: ${flags.commandLine('--trace')}`))]),
     ];
   };
-  return { document: explanationDocument(subject, explained), text };
+  return { document: explanationDocument(subject, explained), text, exit: mismatches.length === 0 ? 0 : 1 };
 }
 
 function storyOf({ run, task, lines }: Explained): Passage[] {
