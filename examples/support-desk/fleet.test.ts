@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { documentOf, jsonLines, projectOfExample, up } from '../../test/features/fleet/running-fleets.ts';
-import { blockOf, blocksOf } from '../../test/manual/examples.ts';
+import { blockOf, blocksOf, withWaitingApproval } from '../../test/manual/examples.ts';
 
 const page = blocksOf('examples/support-desk/README.md');
 const commands = (containing) => blockOf(page, { containing }).text.split('\n');
@@ -21,7 +21,7 @@ test('outside git, a large refund survives kill -9 and is approved and paid exac
   const waiting = (await project.run(review)).stdout;
   expect(new Set(waiting.match(/approval\/[0-9a-f]{16}/g)).size).toBe(1);
   expect(waiting).toContain('refunds above 50.00 need a person');
-  await documentOf(project, approve);
+  await documentOf(project, withWaitingApproval(approve));
   await second.waitFor(/"event":"output"/);
   const paid = jsonLines((await project.run('skein subscribe accounting paid --no-follow')).stdout);
   expect(paid.map(({ data }) => data)).toEqual([

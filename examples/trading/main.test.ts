@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { documentOf, jsonLines, projectOfExample, up } from '../../test/features/fleet/running-fleets.ts';
 import { hasKafka, startKafka } from '../../test/fixtures/kafka.ts';
-import { blockOf, blocksOf } from '../../test/manual/examples.ts';
+import { blockOf, blocksOf, withWaitingApproval } from '../../test/manual/examples.ts';
 import { SOAK } from '../../test/seeds.ts';
 import { loadPrices } from './prices.ts';
 
@@ -118,7 +118,7 @@ it('runs under skein up, where the first order waits for approval', async () => 
   expect(await own.run(send)).toMatchObject({ code: 0 });
   await desk.waitFor(/"event":"approval"/);
   expect(existsSync(join(own.directory, 'venue.jsonl'))).toBe(false);
-  await documentOf(own, approve);
+  await documentOf(own, withWaitingApproval(approve));
   await desk.waitFor(/"event":"output".*desk\.event\.execution/);
   await desk.stop();
   expect(JSON.stringify(await documentOf(own, 'skein postmortem desk'))).toContain('set the flag selloff-exit to false');
@@ -137,7 +137,7 @@ if (SOAK) {
       for (const { data } of [{ data: 'no session' }, ...records]) await kafka.produce('prices', [JSON.stringify(data)]);
       const desk = own.start('exec skein up', { env: { DESK_KAFKA: kafka.brokers.join(',') } });
       await desk.waitFor(/"event":"approval"/);
-      await documentOf(own, 'skein approve --all');
+      await documentOf(own, 'skein approve --all --yes');
       await desk.waitFor(/"event":"output".*desk\.event\.execution/);
       await desk.stop();
       const { clientOrderId, size, bar } = placed('whole')[0].order;

@@ -16,7 +16,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, an approved tool', { tim
     const file = cluster.write('fleet.ts', shopSource(join(import.meta.dirname, '../features/llm/sdks.ts'), 1, model, bank));
     const node = await cluster.up(file);
     await cluster.skein(['send', 'support', '{"chat":"a","text":"refund A"}', '--home', node.home]);
-    await until(async () => (await cluster.skein(['approve', '--all', '--home', node.home])).stdout.includes('approval/'));
+    await until(async () =>
+      (await cluster.skein(['approve', '--all', '--yes', '--home', node.home])).stdout.includes('approval/'),
+    );
     await until(() => bank.keys.length === 1);
     await node.kill('SIGKILL');
 

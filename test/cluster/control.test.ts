@@ -176,8 +176,10 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the control plane', { ti
     const { publicKey } = (await skein(cluster, ['operators', 'key', key])).json;
     expect((await skein(cluster, ['operators', 'set', `risk=${publicKey}`, ...on(cluster, 'b')])).code).toBe(0);
     expect((await skein(cluster, ['operators', 'set', `me=${'1'.repeat(64)}`, ...on(cluster, 'b')])).code).toBe(2);
-    expect((await skein(cluster, ['approve', '--all', ...on(cluster, 'b')])).code).toBe(3);
-    expect((await skein(cluster, ['approve', '--all', '--key', key, ...on(cluster, 'b')])).json.approvals).toHaveLength(3);
+    expect((await skein(cluster, ['approve', '--all', '--yes', ...on(cluster, 'b')])).code).toBe(3);
+    expect((await skein(cluster, ['approve', '--all', '--yes', '--key', key, ...on(cluster, 'b')])).json.approvals).toHaveLength(
+      3,
+    );
     await b.settled();
     expect(started.map(String).toSorted()).toEqual(['p', 'q', 'r', 's']);
     expect(asked).toHaveLength(4);

@@ -251,3 +251,9 @@ function launch([program, ...args]: string[], cwd: string, env: Record<string, s
     },
   };
 }
+
+/** A page cannot know an approval's id, so its reader copies it from `skein review`. This does the same in a command. */
+export function withWaitingApproval(command: string): string {
+  const lookUp = "$(skein review | grep -oE 'approval/[0-9a-f]{16}' | head -n 1)";
+  return command.replace(/(?<=skein approve )approval\/\w+/, () => lookUp);
+}

@@ -23,7 +23,7 @@ import { join, relative } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { stripVTControlCharacters } from 'node:util';
-import { type Block, blocksOf, type Project, type Result, type Running } from './examples.ts';
+import { type Block, blocksOf, type Project, type Result, type Running, withWaitingApproval } from './examples.ts';
 
 const PROGRAMS = new Set(['ts', 'js', 'python']);
 const RETRY_MS = 60_000;
@@ -73,7 +73,7 @@ async function step(block: Block, later: readonly Block[], shell: Shell, options
       throw new Error(`no later example uses ${block.file}`);
     }
   } else if (block.language === 'sh') {
-    await execute(block.text, block, expected, shell);
+    await execute(withWaitingApproval(block.text), block, expected, shell);
   } else if (from === undefined || expected !== undefined) {
     throw new Error('nothing runs this block');
   } else if (!oneLine(readFileSync(new URL(`../../${from}`, import.meta.url), 'utf8')).includes(oneLine(block.text))) {

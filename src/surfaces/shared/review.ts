@@ -179,7 +179,7 @@ export function reviewDocument({ run, shown, tasks, inbox, unreadableRuns, messa
   return { schema: 'skein.review.v1', run, held, ...(run !== null && { inbox }), ...further, ...messages };
 }
 
-function listMessages({ flows, unreadable }: StoredApprovals, flags: readonly string[]) {
+export function listMessages({ flows, unreadable }: StoredApprovals, flags: readonly string[]) {
   const command = (verb: string, id: string): string => ['skein', verb, id, ...flags].join(' ');
   try {
     const approvals = pendingApprovals(flows).map((request) => ({

@@ -39,7 +39,7 @@ async function inWorld(nodeOptions, run) {
 async function approveAll(world, node) {
   if (!(await world.skein(node, 'review')).includes('approval/')) return;
   const at = now();
-  await world.skein(node, 'approve', '--all');
+  await world.skein(node, 'approve', '--all', '--yes');
   world.history.add('approving', { at, until: now() });
 }
 

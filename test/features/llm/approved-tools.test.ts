@@ -157,7 +157,7 @@ describe.each(SDKS)('an approved tool of $name', { timeout: 60_000 }, (sdk) => {
       const project = scratchProject({ files: { 'fleet.ts': source } });
       const running = await up(project, 'fleet.ts --drain-seconds 1');
       await project.run(`skein send support '{"chat":"a","text":"refund ${order}"}'`);
-      await expect.poll(() => project.run('skein approve --all').then(() => bank.keys), POLLING).toHaveLength(1);
+      await expect.poll(() => project.run('skein approve --all --yes').then(() => bank.keys), POLLING).toHaveLength(1);
       await running.stop(signal);
       await up(project, 'fleet.ts');
       await expect.poll(() => model.requests.at(-1).messages.at(-1).content, POLLING).toContain(answer);

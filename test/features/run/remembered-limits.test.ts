@@ -87,7 +87,7 @@ describe("a run's cost limit and the daily budget", SLOW, () => {
   it('approving a change starts no agent to resolve its conflict once the daily budget is spent', async () => {
     const site = project({ tasks: 2, edit: 'echo $$ > same.txt', yaml: 'quarantine: 5\n' });
     await site.sh(`${RUN} --max-cost-day 2`);
-    expect(await site.sh('skein approve 1 --all')).toMatchObject({ code: 3, next: 'skein resume 1 --max-cost-day 4' });
+    expect(await site.sh('skein approve 1 --all --yes')).toMatchObject({ code: 3, next: 'skein resume 1 --max-cost-day 4' });
     expect(site.billed()).toBe(2);
   });
 

@@ -181,7 +181,11 @@ describe('a reviewer', () => {
     });
     expect(run.cost.spent).toBe(750_000);
     expect(await runCommand(top, 'approve')).toMatchObject({ code: 2, next: 'skein review 1' });
-    expect(await runCommand(top, 'approve', '--all')).toMatchObject({ code: 0, next: ['skein land 1'] });
+    expect(await runCommand(top, 'approve', '--all')).toMatchObject({
+      code: 2,
+      what: expect.stringContaining('needs confirmation'),
+    });
+    expect(await runCommand(top, 'approve', '--all', '--yes')).toMatchObject({ code: 0, next: ['skein land 1'] });
     expect(git(top, 'diff', '--name-only', 'main', 'skein/1')).toBe('fine.txt\nunclear.txt\nwrong.txt');
     expect(existsSync(join(top, 'planted'))).toBe(false);
     expect(await runCommand(top, 'verify', '1')).toMatchObject({ code: 0 });

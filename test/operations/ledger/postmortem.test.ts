@@ -26,7 +26,7 @@ describe('the post-mortem of a fleet', { timeout: 120_000 }, () => {
     let shop = await definition.open({ home });
     for (const cents of [1, 13, 13, 1000, 500]) await shop.send(Pay, { cents });
     await vi.waitUntil(async () => (await shop.approvals()).length + (await shop.deadLetters()).length === 4, 60_000);
-    await documentOf(project, 'skein approve --all -m checked');
+    await documentOf(project, 'skein approve --all --yes -m checked');
     await shop.settled();
     const { value: control } = await openRuns(project.directory, { home });
     const { value: halt } = await control.halt({ scope: 'global', level: 'HALTED', reason: 'too many declines', key: null });

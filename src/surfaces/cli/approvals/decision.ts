@@ -8,7 +8,9 @@ import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
-import { locationArguments } from './listing.ts';
+import { listMessages } from '../../shared/review.ts';
+import { confirmPlan } from '../confirmation.ts';
+import { locationArguments, requestLines } from './listing.ts';
 
 /** Records the decision on the selected messages. The command exits with 0 once every decision is durable. */
 export async function decideMessages(
@@ -38,6 +40,7 @@ export async function decideMessages(
   if (decision === 'reject' && comment.trim() === '') {
     throw new ProblemError({ kind: 'usage', what: 'a rejection needs a reason: add -m REASON', next: review });
   }
+  if (decision === 'approve' && flags.words.length === 0) await confirmMessages(waiting, flags, surface);
   const key = flags.text('key');
   const approvals = await decideApprovals(waiting, decision, { comment, key: key === null ? null : resolve(surface.cwd, key) });
   const text: Reply['text'] = (style) => [
@@ -50,4 +53,16 @@ export async function decideMessages(
     ...unreadable.map((problem) => style.paint('alarm', clean(problem))),
   ];
   return { document: { schema: 'skein.approval-decision.v1', decision, comment, approvals, unreadable }, text };
+}
+
+/** Shows the messages that `--all` selects, and throws unless the user confirms. One that arrives meanwhile is not among them. */
+async function confirmMessages(waiting: StoredApprovals, flags: Parsed, surface: Surface): Promise<void> {
+  if (flags.on('yes')) return;
+  const { approvals } = listMessages(waiting, []);
+  const plan = approvals.flatMap((request) => requestLines(request, flags));
+  const refused = await confirmPlan(flags, surface, 'approves every waiting message', plan);
+  if (refused === null) return;
+  const ids = approvals.map(({ id }) => id);
+  const byName = ['skein approve', ...ids, ...locationArguments(flags)].join(' ');
+  throw new ProblemError(refused.kind === 'usage' ? { ...refused, next: byName } : refused);
 }

@@ -25,32 +25,35 @@ export function locationArguments(flags: Parsed): readonly string[] {
   return (flags.on('local') ? [...given, '--local'] : given).map(shellWord);
 }
 
-export function messageLines({ approvals, unreadable }: NonNullable<Review['messages']>, flags: Parsed, style: Style): string[] {
-  const named = flags.words.length > 0;
+type Messages = NonNullable<Review['messages']>;
+
+export function messageLines({ approvals, unreadable }: Messages, flags: Parsed, style: Style): string[] {
   return [
     approvals.length === 0 ? 'no message waits for approval' : `${plural(approvals.length, 'message')} to review`,
     ...unreadable.map((problem) => style.paint('alarm', clean(problem))),
-    ...approvals.flatMap((request) => {
-      const { id, summary, reason, data, requestedAt, approve, reject } = request;
-      const call = describeToolCall(request);
-      // The further lines of a text are marked, so that they cannot pass for other arguments.
-      const fields = call?.fields.map(([name, value]) => `${name}: ${value.replaceAll('\n', '\n  | ')}`);
-      const text = fields === undefined ? JSON.stringify(data, null, 2) : fields.join('\n') || 'no arguments';
-      const isTruncated = !named && text.length > PREVIEW_CHARS_MAX;
-      return [
-        '',
-        `${style.paint('strong', id)}  ${style.paint('dim', requestedAt)}`,
-        `  ${spellOut(call?.title ?? summary)}`,
-        `  ${clean(approvalReason(reason))}`,
-        ...(isTruncated ? text.slice(0, PREVIEW_CHARS_MAX) : text).split('\n').map((line) => `    ${spellOut(line)}`),
-        ...(isTruncated
-          ? [
-              `  ${text.length - PREVIEW_CHARS_MAX} more characters: ${['skein review', id, ...locationArguments(flags)].join(' ')}`,
-            ]
-          : []),
-        `  ${approve}`,
-        `  ${reject}`,
-      ];
-    }),
+    ...approvals.flatMap((request) => [
+      '',
+      ...requestLines(request, flags, style),
+      `  ${request.approve}`,
+      `  ${request.reject}`,
+    ]),
+  ];
+}
+
+/** What a person needs in order to decide: the message's id, purpose, reason and data. */
+export function requestLines(request: Messages['approvals'][number], flags: Parsed, style?: Style): string[] {
+  const { id, summary, reason, data, requestedAt } = request;
+  const call = describeToolCall(request);
+  // The further lines of a text are marked, so that they cannot pass for other arguments.
+  const fields = call?.fields.map(([name, value]) => `${name}: ${value.replaceAll('\n', '\n  | ')}`);
+  const text = fields === undefined ? JSON.stringify(data, null, 2) : fields.join('\n') || 'no arguments';
+  const isTruncated = flags.words.length === 0 && text.length > PREVIEW_CHARS_MAX;
+  const showAll = ['skein review', id, ...locationArguments(flags)].join(' ');
+  return [
+    `${style?.paint('strong', id) ?? id}  ${style?.paint('dim', requestedAt) ?? requestedAt}`,
+    `  ${spellOut(call?.title ?? summary)}`,
+    `  ${clean(approvalReason(reason))}`,
+    ...(isTruncated ? text.slice(0, PREVIEW_CHARS_MAX) : text).split('\n').map((line) => `    ${spellOut(line)}`),
+    ...(isTruncated ? [`  ${text.length - PREVIEW_CHARS_MAX} more characters: ${showAll}`] : []),
   ];
 }

@@ -389,6 +389,11 @@ export const REVIEW: Commands = {
       ...DAILY_BUDGET,
       ...FAIL_ON,
       ...DECISION,
+      all: {
+        type: 'boolean',
+        help: 'List every held change of the run, or every waiting message, and ask before approving them',
+      },
+      yes: { type: 'boolean', needs: ['all'], help: 'With `--all`: do not ask for confirmation' },
       ...KEPT_SANDBOX,
     },
     commonFlags: ['message', 'all', 'change'],

@@ -14,6 +14,7 @@ import { waitingMessages } from '../../shared/review.ts';
 import { decideMessages } from '../approvals/decision.ts';
 import { reviewTarget } from '../approvals/listing.ts';
 import { heldTasks } from '../../shared/held-tasks.ts';
+import { confirmPlan } from '../confirmation.ts';
 import { operate } from '../deployment.ts';
 import { failOnExit } from './continuing.ts';
 import { conflictResolutionOptions } from './resolve-options.ts';
@@ -32,7 +33,8 @@ import { readChangeSizes } from '../../../features/run/history/task-change.ts';
 export function decide(decision: ReviewDecision['decision'], flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   return operate(flags, surface, reviewTarget(flags), async (deployment) => {
     // Null if the arguments name a run or a task, or if the state directory has no fleet or flow.
-    const messages = await waitingMessages(deployment, flags.words, false);
+    const showsData = decision === 'approve' && flags.on('all') && !flags.on('yes');
+    const messages = await waitingMessages(deployment, flags.words, showsData);
     if (deployment.kind === 'postgres' || (messages !== null && flags.words.length > 0)) {
       return decideMessages(decision, messages!, flags, surface);
     }
@@ -89,6 +91,14 @@ async function decideChanges(
       what: '--change identifies the change of one task',
       next: `skein ${decision} ${run} TASK --change COMMIT`,
     });
+  }
+  if (decision === 'approve' && !named && flags.on('all')) {
+    const plan = tasks.flatMap(({ spec, needsReview = [] }) => [
+      `${spec.id}  ${spec.title}`,
+      ...needsReview.map(({ kind, detail }) => `  ${kind}: ${detail}`),
+    ]);
+    const refused = await confirmPlan(flags, surface, `approves every held change of run ${run}`, plan);
+    if (refused !== null) throw new ProblemError(refused);
   }
   let { view } = held.value;
   // What the run added to the repository's memory while it carried out each decision.
