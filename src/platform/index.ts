@@ -27,7 +27,14 @@ export { type PolicyCase, readCases } from './policy/cases.ts';
 export { locateHome, findProjectRoot } from './home-location.ts';
 export type { HaltRow, DrillReport, HaltReport, HaltRequest, OperatorsReport, ResumeReport, HaltAnswer } from './halt/types.ts';
 export type { Outcome, Problem, DeadLetterDone, RaisedLimit, Explanation, ExplanationLine, Allowances } from './types.ts';
-export { mergeAllowances, NO_ALLOWANCES, raisedLimits, defaultAllowances, defaultConcurrency } from './default-limits.ts';
+export {
+  UNATTENDED_DAILY_USD,
+  mergeAllowances,
+  NO_ALLOWANCES,
+  raisedLimits,
+  defaultAllowances,
+  defaultConcurrency,
+} from './default-limits.ts';
 export {
   commandLetters,
   countByAudience,
@@ -71,6 +78,14 @@ export {
   buildOperatorsReport,
 } from './halt/orders.ts';
 export { CLUSTER_NODE } from './halt/automatic-halts.ts';
+export {
+  activeRepositoryHalts,
+  escapesHalt,
+  haltsOfOtherTrees,
+  isClusterNode,
+  otherHomes,
+  readHaltRecord,
+} from './halt/working-trees.ts';
 export { activeTrace, type Attributes, failWith, isTracing, type Span, startSpan } from './tracing/spans.ts';
 export { startTraceExport } from './tracing/export.ts';
 export type {

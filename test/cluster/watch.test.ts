@@ -1,5 +1,4 @@
 import { appendFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { LocalForge } from '../../examples/watch/local-forge.ts';
 import { readCaller } from '../../src/features/run/caller.ts';

@@ -245,7 +245,7 @@ export type { createProxyAgent, fetchWithoutTimeouts, followProxyVariables } fro
 export type { findLargeValues, unescaped } from './store/large-value-writer.ts';
 export type { escaped } from './store/large-values.ts';
 export { findHaltCopy, hasHaltRecord } from './halt/copy.ts';
-export { createGitStateDirectory, gitDirectories } from './git-state.ts';
+export { createGitStateDirectory, gitDirectories, gitStateDirectory, otherWorkingTrees } from './git-state.ts';
 export { pages, readAllPages, recordPages } from './pages.ts';
 export { afterAwake, awakeNow, awakeTimeout, SleepDetector, suspendAwakeClock } from './awake-clock.ts';
 export { keepAwake, reportSleeps, type SleepReporter } from './machine-sleep.ts';

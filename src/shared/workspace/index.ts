@@ -111,7 +111,7 @@ export { type Preview, previewChange } from './repository/preview.ts';
 export { readDiffs } from './repository/read-diffs.ts';
 export { type ReadTree, readTree, listBlobIds } from './repository/read-tree.ts';
 export { deleteRefs, keepRef } from './repository/refs.ts';
-export { removeRun } from './repository/remove-run.ts';
+export { hideRunBranch, removeRun } from './repository/remove-run.ts';
 export { removeTree, removeInBackground } from './repository/remove-tree.ts';
 export { resolveConflicts, findTreeEntry } from './repository/resolve-conflicts.ts';
 export {

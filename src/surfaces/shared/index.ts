@@ -163,7 +163,7 @@ export {
   verificationDocument,
 } from './documents.ts';
 export { flowDocument, readShownRun, runStatusDocument, statusDocument } from './status-document.ts';
-export { readReview, type Review, reviewDocument, waitingMessages } from './review.ts';
+export { listMessages, readReview, type Review, reviewDocument, waitingMessages } from './review.ts';
 export { activeUsageLimits, usageLimitDocument, usageLimitText } from './usage-limits.ts';
 export { waitingLines } from './waiting-tasks.ts';
 export { readDiff } from './diff/diff.ts';

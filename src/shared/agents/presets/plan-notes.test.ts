@@ -25,6 +25,6 @@ it.each(['codex', 'aider'])('%s does not depend on the sandbox', (name) => {
   expect(presetNotes(agent(name), 'none')).toEqual([]);
 });
 
-it.each([['qwen', 'side requests']])('%s at token prices has calls that no limit counts', (name, calls) => {
-  expect(presetNotes(agent(name, [], null), 'full')).toEqual([expect.stringContaining(calls)]);
+it('qwen at token prices has calls that no limit counts', () => {
+  expect(presetNotes(agent('qwen', [], null), 'full')).toEqual([expect.stringContaining('side requests')]);
 });
