@@ -26,7 +26,7 @@ export const MEDIUM: readonly string[] = [
   'src/shared/agents/model/tools.test.ts',
   'test/core/ports/history.test.ts',
   'test/features/decide/learning.test.ts',
-  'test/features/fleet/{commands,early-failures,in-application,ordinary-code,other-messages,reservations,step-failures}.test.ts',
+  'test/features/fleet/{commands,early-failures,held-budgets,in-application,ordinary-code,other-messages,reservations,step-failures}.test.ts',
   'test/features/fleet/mesh/resilience.test.ts',
   'test/features/fleet/engine/{budgets,canary,command,replay-data,replay-lint,stored-values}.test.ts',
   'test/features/memory/{conflicts,notes,sync-auth,transfer,yjs}.test.ts',

@@ -78,7 +78,8 @@ async function readChanges(
     const samples = records.map(([, sample]) => sample).toSorted((a, b) => a.at - b.at);
     // An agent's current latency histogram is that of its latest sample plus the recent additions.
     const latency = [...heads.get(agent)!.latency, ...recent.get(`${agent}/recent`)!];
-    const current = { ...samples.at(-1)!, ...counts.get(agent), ...accounts.get(agent)?.total, latency };
+    const account = accounts.get(agent);
+    const current = { ...samples.at(-1)!, ...counts.get(agent), ...(account && flow.ownSpending(account)), latency };
     return samples.map((sample, index) => difference(samples[index + 1] ?? current, sample));
   });
   // `WHOLE` is the key of the fleet's end-to-end counters, not an agent.

@@ -124,7 +124,8 @@ class WaitReader {
     const stored = await readTable<flow.StoredWait>(item.partition, flow.WAIT_TABLE, `${item.key}/`);
     const causes = [...stored.values()].map(({ kind, name, until, isPause, reserve }): Cause => {
       if (isPause === true && until === null) {
-        return { ...(this.#budgetCause(item, reserve) ?? { kind: 'budget', reason: 'Waits for room in a budget' }), name };
+        const reason = `Waits for room in a budget${item.record.payers === undefined ? '' : ', such as that of its caller'}`;
+        return { ...(this.#budgetCause(item, reserve, flow.payingAgents(item.record)) ?? { kind: 'budget', reason }), name };
       }
       if (isPause === true) return { kind: 'retry', name, until, reason: `Waits to retry the step "${name}"` };
       if (kind === 'sleep') return { kind, until, reason: 'Sleeps' };
@@ -257,10 +258,10 @@ class WaitReader {
     };
   }
 
-  #budgetCause({ record: { agent } }: OpenItem, reserve: flow.Spend = {}): Cause | null {
+  #budgetCause({ record: { agent } }: OpenItem, reserve: flow.Spend = {}, payers: readonly string[] = []): Cause | null {
     if (flow.isSystemAgent(agent)) return null;
     const accounts = [
-      [agent, this.#status(agent)?.budget],
+      ...[agent, ...payers].map((name) => [name, this.#status(name)?.budget] as const),
       ['the fleet', this.#fleet.overview.status.budget],
     ] as const;
     for (const [owner, account] of accounts) {

@@ -62,7 +62,7 @@ export function clusterAccess(link: PartitionLink, layout: Layout, hasUsers: boo
    */
   const byName = async (name: string, scope: string | undefined, user: string | undefined): Promise<MessagePart[]> => {
     const likely = new Set(
-      ['', ...layout.placed.keys()].map((agent) => hashToPartition(layout, { name: agent, order: 'key' }, name)),
+      ['', ...layout.placed.keys()].map((agent) => hashToPartition(layout, { name: agent }, name)),
     );
     for (const homes of [[...likely], link.all.filter((one) => !likely.has(one))]) {
       const found = await Promise.all(
@@ -93,7 +93,7 @@ export function clusterAccess(link: PartitionLink, layout: Layout, hasUsers: boo
       if (query.read === 'list') {
         return sliceAnswer(await askAll((access) => joinSlices<ListedThread[]>((offset) => access.threads(query, offset))), from);
       }
-      const partition = hashToPartition(layout, { name: query.agent, order: 'key' }, JSON.stringify(query.key));
+      const partition = hashToPartition(layout, { name: query.agent }, JSON.stringify(query.key));
       return partitionAccess(partition).threads(query, from);
     },
     read: (cursor, stop) => partitionAccess(cursor.partition!).read(cursor, stop),

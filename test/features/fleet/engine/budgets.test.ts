@@ -34,7 +34,7 @@ describe('budget accounts', () => {
       timers,
       paused,
       status: () => budgets.status().get('a'),
-      spend: (spend, at = 0, who = 'a') => budgets.spend(who, spend, at, out),
+      spend: (spend, at = 0, who = 'a') => budgets.spend(`${who}/1`, spend, at, out),
     };
   }
 

@@ -37,6 +37,8 @@ import { RANGE_TABLE } from './retention/output-range.ts';
 import { Arrivals } from './partitions/arrivals.ts';
 import type { ReservationState } from './limits/accounting.ts';
 import { RESERVATION_TABLE } from './limits/reservations.ts';
+import { CLAIM_TABLE } from './limits/claims.ts';
+import { HOLD_TABLE, HOLD_TIMER } from './limits/holds.ts';
 import { BREAKER_TABLE } from './limits/breaker.ts';
 import { type Reservation, BUDGET_TABLE, type Charge, ChargeIntent } from './limits/budgets.ts';
 import { type Release, RELEASE_TABLE } from './canary.ts';
@@ -117,6 +119,8 @@ export interface FlowQueries {
   receipt(question: { key: string }): string | null;
   reservation(question: { key: string }): Reservation | null;
   'call-reservation'(question: { key: string; id: string }): ReservationState;
+  /** In a cluster: whether the budgets have admitted the operation at the position `at` of a running item. */
+  admitted(question: { key: string; at: number }): boolean;
   signals(question: { id: string }): SignalState;
   'takes-signal'(question: { id: string }): boolean;
   parts(question: { id: string }): readonly OpenPart[];
@@ -198,6 +202,10 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
         runs.budgets.load(key, record.value);
       } else if (isRecordOf(RESERVATION_TABLE, record)) {
         runs.accounting.reservations.load(key, record.value);
+      } else if (isRecordOf(CLAIM_TABLE, record)) {
+        work.claims.load(record.value);
+      } else if (isRecordOf(HOLD_TABLE, record)) {
+        work.claims.holds.load(record.value);
       } else if (isRecordOf(RETAINED_TABLE, record)) {
         work.recovery.retained.load(key, record.value);
       } else if (isRecordOf(COLD_COUNT_TABLE, record)) {
@@ -244,6 +252,8 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     work.requests.restore(items, out);
     for (const item of items) runs.accounting.reserveForCalls(item, out);
     runs.accounting.reservations.loaded((key) => work.items.get(key)?.record.running === true, out);
+    runs.accounting.loadedClaims(now, out);
+    work.partition?.streams.flush(out);
 
     work.items.flush(out);
     out.timer(EXPIRY, now); // this timer also gives the actor its first input, after which it starts the handlers
@@ -284,6 +294,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
       running: () => this.#runs.count,
       reservation: ({ key }) => this.#runs.budgets.firstReservation(key),
       'call-reservation': ({ key, id }) => this.#runs.accounting.describeReservation(key, id),
+      admitted: ({ key, at }) => items.get(key)?.admitted?.has(at) === true,
       receipt: ({ key }) => openReceipt(items.withInputKey(keyDigest(key))),
       pending: ({ id }) => [...items.causedBy(id)].some(({ record }) => record.resultId === id),
       'has-open-work': ({ id }) => this.#work.waits.isOpen(id),
@@ -350,6 +361,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     const work = this.#work;
     const { now } = context;
     if (timer.startsWith(KEY_TIMER)) return work.keyLimits.grant(timer.slice(KEY_TIMER.length), now, out);
+    if (timer.startsWith(HOLD_TIMER)) return work.claims.holds.review(timer.slice(HOLD_TIMER.length), now, out);
     if (timer === EXPIRY) return work.archive.sweep(now, out);
     if (timer === TRIM) return work.archive.trimReleased(now, out);
     if (timer.startsWith(SPAN_TIMER)) return work.partition!.spans.fire(timer);

@@ -50,6 +50,7 @@ export {
   findInvalidReserve,
   canAfford,
   totalBudget,
+  ownSpending,
   type CallEstimate,
   withoutCeilings,
 } from './limits/budgets.ts';
@@ -109,6 +110,7 @@ export {
 export type { SharedLimits } from './limits/agent-queue.ts';
 export type { PartitionOptions } from './partitions/partition.ts';
 export { burstSize, RATE_TABLE, type RateLimit } from './limits/rate.ts';
+export { payingAgents } from './limits/payers.ts';
 export { computeAllowance, KEY_BUDGET_TABLE, type KeyAccount } from './limits/key-budget.ts';
 export { INSTANCE_TABLE, KEY_RATE_TABLE } from './limits/key-limits.ts';
 export { latencySketch, type Sample, SAMPLE_TABLE, SERIES_RANGES, SERIES_TABLE, type SeriesRange } from './reports/series.ts';

@@ -213,6 +213,8 @@ export class ItemRecord {
   /** Under a `perKey` budget: what the item may still spend. If a step needs more than that, `wanted` is the step's amount. */
   declare allowance?: Amount | undefined;
   declare wanted?: Amount | undefined;
+  /** The accounts of its callers, which it spends from besides its own. See `payers.ts`. */
+  declare payers?: readonly string[] | undefined;
 }
 
 export class Item {
@@ -227,6 +229,8 @@ export class Item {
   staged: Map<number, Json[]> | null = null;
   /** What its running steps have reserved from its allowance, by operation position. */
   declare reserved?: Map<number, Amount> | undefined;
+  /** In a cluster: the positions of the operations that the budgets have admitted in its current run. */
+  declare admitted?: Set<number> | undefined;
   /** Whether a model call inside one of its running steps waits for a budget. */
   declare hasWaitingCall?: boolean;
   /** The error of a step without retry options that has failed in its current run. */

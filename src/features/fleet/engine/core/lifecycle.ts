@@ -30,6 +30,7 @@ export interface Route {
   readonly resultId?: Id | undefined;
   /** For a message from `ctx.start`: the key of the item that started it. */
   readonly parent?: string | undefined;
+  readonly payers?: readonly string[] | undefined;
   /** The value for `ItemRecord.inputKey`, which identifies duplicates of an input. */
   readonly inputKey?: string | undefined;
   /** Whether the message needs approval before it becomes an output of the flow. */

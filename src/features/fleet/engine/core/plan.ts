@@ -103,8 +103,8 @@ export interface KeyLimit<K extends string = string> {
   /** How often an attempt starts for one key. Default: no limit. */
   readonly rateLimit?: RateLimit;
   /**
-   * What the agent may spend for one key. Once that is used, the key's messages and steps wait, and other keys continue. Setting
-   * a budget changes the default of `concurrency` to 1. Default: no limit.
+   * What the agent, with the agents that it calls or starts, may spend for one key. Once that is used, the key's messages and
+   * steps wait, and other keys continue. Setting a budget changes the default of `concurrency` to 1. Default: no limit.
    */
   readonly budget?: Budget;
 }

@@ -74,6 +74,7 @@ export class MessageRouter {
         const { record } = this.#work.accept(agent, message, options, only === undefined, context, out);
         record.resultId = resultId;
         if (route.parent !== undefined) record.parent = route.parent;
+        if (route.payers !== undefined) record.payers = route.payers;
       }
       const item = inputKey === undefined ? undefined : this.#work.items.get(`${agent}/${message.id}`);
       if (item === undefined) continue;
@@ -104,6 +105,7 @@ export class MessageRouter {
       isAwaited: true,
       ...callers,
       ...(record.parent && { parent: record.parent }),
+      ...(record.payers && { payers: record.payers }),
       ...this.#trackingFields(message),
       ...(options && { options }),
     } as const;
@@ -141,7 +143,8 @@ export class MessageRouter {
   }
 
   /** Forwards a message to the partition that handles it for this agent. Returns false if that is this partition. */
-  #forward(agent: string, message: FlowMessage, { resultId, parent, options }: Route, now: Millis, out: ColdEffects): boolean {
+  #forward(agent: string, message: FlowMessage, route: Route, now: Millis, out: ColdEffects): boolean {
+    const { resultId, parent, payers, options } = route;
     if (this.#work.partition === undefined) return false;
     const { type, data, id } = message;
     // A request for a shard must stay in its region. `place` is then the agent whose placement it follows.
@@ -157,6 +160,7 @@ export class MessageRouter {
       const standIn = this.#work.addItem(agent, message, now, out);
       standIn.record.resultId = resultId;
       if (parent !== undefined) standIn.record.parent = parent;
+      if (payers !== undefined) standIn.record.payers = payers;
       standIn.record.remote = to;
       this.delegate(standIn, out, options);
     }

@@ -20,6 +20,7 @@ import type { Budget } from './limits/budgets.ts';
 import { CallDispatcher } from './handlers/call-dispatcher.ts';
 import { Calls } from './handlers/calls.ts';
 import { Cancellation } from './handlers/cancellation.ts';
+import { Claims } from './limits/claims.ts';
 import { Deadlines } from './limits/deadlines.ts';
 import { EmittedKeys } from './emitted-keys.ts';
 import { Delays } from './limits/delays.ts';
@@ -28,6 +29,7 @@ import type { InputOptions } from './input-options.ts';
 import { type Item, Items, PAYLOAD_TABLE } from './items.ts';
 import type { InstancePlan, PoolHost } from './instances.ts';
 import { hashLimitKey, INSTANCE_TABLE, KEY_TIMER, KeyLimits, poolGroup } from './limits/key-limits.ts';
+import { inheritedPayers } from './limits/payers.ts';
 import { hashToPartition } from './partitions/layout.ts';
 import { reportDropped } from './reports/leftovers.ts';
 import type { Lifecycle, Route } from './lifecycle.ts';
@@ -105,6 +107,7 @@ export class Workload implements Lifecycle {
   readonly deadlines: Deadlines = new Deadlines(this);
   readonly emittedKeys: EmittedKeys;
   readonly keyLimits: KeyLimits = new KeyLimits(this);
+  readonly claims: Claims;
   readonly counters: Counters = new Counters();
   readonly series: Series = new Series(this.counters);
   readonly spending: Spending = new Spending();
@@ -133,6 +136,12 @@ export class Workload implements Lifecycle {
     this.hasUsers = namesUsers(options);
     this.lines = new Map(agents.map((agent) => [agent.name, new AgentQueue(agent, options.partition?.limits)]));
     this.partition = options.partition === undefined ? undefined : new Partition(options.partition, options.address);
+    this.claims = new Claims({
+      accounts: this.keyLimits,
+      partition: this.partition,
+      findOwner: (account) => this.keyLimits.findOwner(account),
+      isAnswered: () => options.partition?.budgets?.hasEarlierNodes?.() === false,
+    });
     this.consumers = consumersByAgent(agents);
     this.items = new Items(agents.map(({ name }) => name));
     this.suspects = new Suspects(this.items);
@@ -309,7 +318,7 @@ export class Workload implements Lifecycle {
     this.endOperation(parent, request, { value: JSON.stringify(id) }, out);
     this.route(
       { id, type, data, ...fields, ...parent.trace, ...pickUser(parent.record), ...pickWorkId(options) },
-      { resultId: id, parent: parent.key, options },
+      { resultId: id, parent: parent.key, payers: inheritedPayers(parent, this.queueFor(parent).agent), options },
       context,
       out,
     );
@@ -451,6 +460,7 @@ export class Workload implements Lifecycle {
   remove(item: Item, isRetained: boolean, now: Millis, out: ColdEffects): void {
     this.#unsuspend(item);
     this.keyLimits.release(item, now, out);
+    this.claims.remove(item.key, now, out);
     if (isQueued(item)) this.queueFor(item).remove(this.laneFor(item), item.key);
     if (item.record.delayed !== undefined) this.delays.release(item);
     this.deadlines.clear(item, out);

@@ -41,6 +41,7 @@ import type { StepLink } from './execution-types.ts';
 import { type FlowPort, readAll } from '../port.ts';
 import { Closers } from './closers.ts';
 import type { HandlerServices } from './context-services.ts';
+import { payingAgents } from '../core/limits/payers.ts';
 import { createAgentRuntime } from './run-handler.ts';
 import type { FlowServices, RunIo, SuspendedRun } from './run-services.ts';
 import { LetterUpkeep } from '../storage/letter-upkeep.ts';
@@ -106,6 +107,7 @@ type SharedServices = Omit<
   | 'suspended'
   | 'keep'
   | 'describeReservation'
+  | 'isAdmitted'
 >;
 
 type Listener = (index: number, entry: StepEntry) => void;
@@ -117,6 +119,7 @@ export class FlowActivities {
    */
   readonly signalContracts: Map<string, Contract> = new Map();
   readonly #port: FlowPort;
+  readonly #plans: ReadonlyMap<string, FlowAgent>;
   readonly #blobsFor: Hooks['blobsFor'];
   readonly #isolate: Hooks['isolate'];
   readonly #isHeld: Hooks['isHeld'];
@@ -183,6 +186,7 @@ export class FlowActivities {
     });
 
     this.#port = port;
+    this.#plans = new Map(agents.map(({ plan }) => [plan.name, plan]));
     this.#writers = new StreamWriters(port, (key, write, chars, onSend) => this.#send({ key, run: 0, ...write }, chars, onSend));
     this.#letters = new LetterUpkeep(port, (request) => this.#send({ key: '', run: 0, ...request }, 0));
     this.#blobsFor = hooks.blobsFor;
@@ -312,7 +316,9 @@ export class FlowActivities {
         suspended: kept?.handler,
         keep: (handler) => this.#keepInMemory(key, handler, listener!),
         describeReservation: (id) => askFlow(this.#port, { ask: 'call-reservation', key, id }),
+        isAdmitted: (at) => askFlow(this.#port, { ask: 'admitted', key, at }),
         ...services,
+        ...(payload.payers && !isSystemAgent(plan.name) && this.#payersServices(plan, payload, hooks)),
       };
 
       const start = (): Promise<RunOutcome> =>
@@ -336,6 +342,18 @@ export class FlowActivities {
     };
     // The host may start it in the turn of whichever caller woke the host.
     return (payload, io) => inEmptyContext(() => activity(payload, io));
+  }
+
+  /** A message that was called is under the budgets of its callers too. */
+  #payersServices(
+    plan: FlowAgent,
+    payload: AgentPayload,
+    { confirmReservation: confirm }: Hooks,
+  ): Pick<FlowServices, 'hasBudget' | 'confirmReservation'> {
+    const plans = [plan, ...payingAgents(payload).flatMap((name) => this.#plans.get(name) ?? [])];
+    const confirmReservation =
+      confirm && (async (ceiling?: Spend) => (await Promise.all(plans.map((one) => confirm(one, ceiling)))).every(Boolean));
+    return { hasBudget: true, confirmReservation };
   }
 
   #keepInMemory(key: string, handler: SuspendedRun, listener: Listener): void {

@@ -62,7 +62,7 @@ export interface FlowServices {
   readonly hasEncrypted: boolean;
   readonly replayRules: ReplayRules;
   readonly transactionOwner: TransactionOwner;
-  /** Whether a budget covers the agent. */
+  /** Whether a budget covers the agent, or one of the message's callers. */
   readonly hasBudget: boolean;
   /** The amount of budget that a running step of this message has reserved. */
   readonly reservationOf: (messageId: string) => Promise<Reservation | null>;
@@ -70,6 +70,8 @@ export interface FlowServices {
   readonly hasOpenWork: (inputId: string) => Promise<boolean>;
   /** Whether the call with this id, inside a running step, has got its reservation. */
   readonly describeReservation: (id: string) => Promise<ReservationState>;
+  /** In a cluster: whether the budgets have admitted the operation at this position. */
+  readonly isAdmitted: (at: number) => Promise<boolean>;
   /** In a cluster: reads the reservations of all nodes afresh, and resolves with whether they fit into the budgets. */
   readonly confirmReservation: ((ceiling?: Spend) => Promise<boolean>) | undefined;
   /**

@@ -18,6 +18,7 @@ import {
   TimeoutError,
 } from '../../../../core/kernel/index.ts';
 import { referencedBlob } from '../../../../core/protocol/index.ts';
+import { backoffMs } from '../../../../core/structures/retry.ts';
 import type { Step, StepOptions } from '../definition/context.ts';
 import {
   type AgentPayload,
@@ -54,6 +55,8 @@ import {
 const TIMEOUT_MS = 600_000;
 const LEDGER_CHARS_MAX = 4_096; // for the result of one step
 const LEDGER_RESULTS_MAX = 32;
+const CLAIM_POLL_MS = 5;
+const CLAIM_POLL_MS_MAX = 250;
 const CONTENDED_MS = 200; // the longest random pause after another node has reserved the same part of a budget
 // A step that runs this long gets a note; a quicker step appears in the timeline when it ends, and costs no further commit.
 const NOTED_AFTER_MS = 1_000;
@@ -216,15 +219,23 @@ export class StepRunner {
 
   /**
    * Asks the actor whether the budgets allow the operation to start, and resolves with the answer. The actor refuses by pausing
-   * or failing the operation in the step log. In a cluster, a reservation must also be confirmed against those of other nodes.
+   * or failing the operation in the step log. In a cluster, the actor may first have to ask another partition, and a reservation must
+   * be confirmed against those of other nodes.
    */
   async admit(operation: Operation, request: BudgetRequest = {}): Promise<boolean> {
     const { execution, environment } = this.#options;
     const pauses = (): number => execution.log.operations.get(operation.at)?.pauses ?? 0;
     const before = pauses();
-    await execution.send({ do: 'admit', ...operation, ...request });
-    if (execution.isAbandoned(operation.at)) return false;
-    if (execution.isOver || pauses() > before || execution.log.operations.get(operation.at)?.state === 'ended') return false;
+    for (let polls = 0; ; polls++) {
+      await execution.send({ do: 'admit', ...operation, ...request });
+      if (execution.isAbandoned(operation.at)) return false;
+      if (execution.isOver || pauses() > before || execution.log.operations.get(operation.at)?.state === 'ended') return false;
+      const { flow, io } = environment();
+      if (flow?.confirmReservation === undefined || (await flow.isAdmitted(operation.at))) break;
+      if (io.signal.aborted) return false;
+      await new Promise<void>((resolve) => void environment().pause(backoffMs(polls, CLAIM_POLL_MS, CLAIM_POLL_MS_MAX), resolve));
+    }
+
     const { reserve, ceiling } = request;
     if ((reserve ?? ceiling) === undefined || (await environment().flow?.confirmReservation?.(ceiling)) !== false) {
       return !execution.isOver;

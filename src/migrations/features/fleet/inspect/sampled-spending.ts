@@ -1,6 +1,6 @@
 /** Until 0.3.0, a fleet kept no daily records of spending. The samples of its charts have each agent's totals for 30 days. */
 import type * as flow from '../../../../features/fleet/engine/core/index.ts';
-import { addAmounts, BUDGET_TABLE, ZERO } from '../../../../features/fleet/engine/core/limits/budgets.ts';
+import { addAmounts, BUDGET_TABLE, ownSpending, ZERO } from '../../../../features/fleet/engine/core/limits/budgets.ts';
 import { SPENDING_HEAD_TABLE } from '../../../../features/fleet/engine/core/limits/spending.ts';
 import { WHOLE } from '../../../../features/fleet/engine/core/plan.ts';
 import { SAMPLE_TABLE } from '../../../../features/fleet/engine/core/reports/series.ts';
@@ -35,8 +35,9 @@ async function readEarlier(partition: PartitionReader, from: number): Promise<fl
   const stored = await readTable<flow.Sample>(partition, SAMPLE_TABLE, '30d/');
   return [...Map.groupBy(stored, ([key]) => key.split('/')[1]!)].flatMap(([agent, records]) => {
     const samples = records.map(([, sample]) => sample).toSorted((a, b) => a.at - b.at);
+    const account = accounts.get(agent);
     return samples.map((sample, i) => {
-      const { tokens, nanoUsd } = samples[i + 1] ?? accounts.get(agent)?.total ?? sample;
+      const { tokens, nanoUsd } = samples[i + 1] ?? (account === undefined ? sample : ownSpending(account));
       return { agent, at: sample.at, tokens: tokens - sample.tokens, nanoUsd: nanoUsd - sample.nanoUsd };
     });
   });

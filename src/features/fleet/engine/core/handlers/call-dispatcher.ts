@@ -10,6 +10,7 @@ import type { Context } from '../../../../../core/ports/index.ts';
 import { laneName } from './calls.ts';
 import type { Item } from '../items.ts';
 import type { Deadlines } from '../limits/deadlines.ts';
+import { inheritedPayers } from '../limits/payers.ts';
 import { placementAgent } from '../partitions/layout.ts';
 import type { MessageRequests } from './message-requests.ts';
 import type { offerersByType } from '../plan.ts';
@@ -77,6 +78,7 @@ export class CallDispatcher {
       ...pickUser(caller.record),
     };
 
+    const payers = inheritedPayers(caller, this.#work.queueFor(caller).agent);
     for (const [listIndex, staged] of list.entries()) {
       const { index, data, id, workId } =
         request.isRepeated === true ? (staged as unknown as RepeatedCall) : { index: listIndex, data: staged };
@@ -99,6 +101,7 @@ export class CallDispatcher {
           ? { key: caller.key, at, ...(name !== type && { name }), ...(reserve && { reserve }) }
           : { key: caller.key, at, index };
       if (openCallee === undefined && caller.record.priority !== undefined) callee.record.priority = caller.record.priority;
+      if (payers !== undefined) callee.record.payers = payers;
       const placedWithAgent = placementAgent(this.#work.queueFor(callee).agent, type, data);
       if (placedWithAgent !== undefined) callee.record.placedWith = placedWithAgent;
       if (openCallee === undefined) callee.record.deferred = true;

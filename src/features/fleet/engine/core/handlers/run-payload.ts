@@ -75,6 +75,8 @@ export interface AgentPayload extends UnhashedPayload {
   readonly attributes?: Attributes;
   /** See `ItemRecord.callSalt`. */
   readonly callSalt?: string;
+  /** See `ItemRecord.payers`. */
+  readonly payers?: readonly string[];
   /** The number of `spend` calls outside steps that earlier runs of this attempt have reported. */
   readonly spends?: number;
   readonly unreported?: UnreportedCalls;

@@ -116,7 +116,7 @@ export class HandlerRuns {
     work.series.spentBy = (agent) => this.budgets.spentBy(agent);
     work.spending.spentBefore = () => this.budgets.spentBy(WHOLE);
     work.onWithdrawn = ({ key }, out) => this.budgets.release(key, undefined, out);
-    work.onReservedCallEnded = (item, at, out) => this.accounting.release(item, at, out);
+    work.onReservedCallEnded = (item, at, out) => this.accounting.endCall(item, at, out);
   }
 
   /** Call after loading, with the items that were running then. Determines whether the previous process crashed. */
@@ -233,6 +233,7 @@ export class HandlerRuns {
     if (record.callSalt !== undefined) payload.callSalt = record.callSalt;
     if (record.compensating === true) payload.compensating = true;
     if (record.view?.attributes !== undefined) payload.attributes = record.view.attributes;
+    if (record.payers !== undefined) payload.payers = record.payers;
     if (record.spends !== undefined) payload.spends = record.spends;
     if (record.unreported !== undefined) payload.unreported = record.unreported;
     if (record.resultId !== undefined || record.caller !== undefined || record.origin !== undefined) payload.hasResult = true;
@@ -303,7 +304,7 @@ export class HandlerRuns {
 
       case 'store': {
         const { value, error } = report;
-        this.accounting.release(item, report.at, out);
+        this.accounting.release(item, report.at, now, out);
         return work.endOperation(item, report, error === undefined ? (value === undefined ? {} : { value }) : { error }, out);
       }
       case 'checkpoint':
@@ -318,7 +319,7 @@ export class HandlerRuns {
       case 'overrun':
         return this.#setOverrun(item, report.step);
       case 'pause':
-        this.accounting.release(item, report.at, out);
+        this.accounting.release(item, report.at, now, out);
         if (report.error !== undefined) this.#handleStepFailure(item, report, report.error, now, out);
         return work.waits.pause(item, report, now + report.ms, report.error, out);
 

@@ -1,6 +1,6 @@
 /**
  * Applies all spending limits to the operations of handlers: the budgets of the agent and the flow, the allowance under a `perKey`
- * budget, and `maxCostUsd`. It admits operations, keeps them waiting, and charges what they spend.
+ * budget, the budgets of its callers, and `maxCostUsd`. It admits operations, keeps them waiting, and charges what they spend.
  */
 import { estimateFlag } from '../../../../../core/kernel/cost-estimate.ts';
 import type { Millis } from '../../../../../core/kernel/index.ts';
@@ -21,8 +21,10 @@ import {
   toAmount,
   ZERO,
 } from './budgets.ts';
+import type { ClaimState } from './claims.ts';
 import { covers, subtractAmount } from './key-budget.ts';
 import { awaitsAllowance } from './key-limits.ts';
+import { ownKeyAccount, payingAgents, payingKeys } from './payers.ts';
 import { Reservations } from './reservations.ts';
 
 /** A reservation from outside a handler has no run that ends it if its node dies. This is longer than any embedding request. */
@@ -46,6 +48,8 @@ export class Accounting {
   constructor(workload: Workload, budgets: Budgets) {
     this.#workload = workload;
     this.#budgets = budgets;
+    budgets.payersOf = (key) => payingAgents(workload.items.get(key)?.record ?? {});
+    workload.claims.onDue = () => budgets.checkAgain();
     this.reservations = new Reservations(budgets, (key, spend, details, now, out) => {
       const [agent = '', message = ''] = key.split('/');
       out.audit({ kind: 'decision', body: { agent, message, estimated_usage: { ...spend } } });
@@ -53,19 +57,33 @@ export class Accounting {
     });
   }
 
-  /** Reserves for an operation, or else pauses or fails it. */
+  /** Call when the items and their calls are loaded. */
+  loadedClaims(now: Millis, out: Effects): void {
+    const { claims, items, waits, calls } = this.#workload;
+    const isOpen = (key: string, at: number): boolean =>
+      items.get(key)?.record.running === true ||
+      calls.get(key, at) !== undefined ||
+      (claims.isWaiting(key, at) && waits.of(key).length > 0);
+    claims.loaded(isOpen, now, out);
+  }
+
+  /** Reserves for an operation, or else pauses or fails it. While another partition has yet to answer, the handler asks again. */
   admit(item: Item, report: Extract<Report, { do: 'admit' }>, now: Millis, out: ColdEffects): void {
     const work = this.#workload;
     const { at, reserve, ceiling, pending } = report;
-    if (this.#refuseOverCost(item, report, out)) return;
-    if (work.keyLimits.admit(item, at, reserve) && this.#tryHold(item, report, now, out)) {
+    if (this.#refuseOverCost(item, report, now, out)) return;
+    const claim = work.keyLimits.admit(item, at, reserve) ? this.#claimKeys(item, report, now, out) : 'waiting';
+    if (claim === 'asked') return;
+    if (claim === 'granted' && this.#tryHold(item, report, now, out)) {
+      if (work.partition !== undefined) (item.admitted ??= new Set()).add(at);
+      if ((reserve ?? ceiling) === undefined) work.claims.release(item.key, at, now, out);
       if (pending !== undefined) {
         this.reservations.store(item.key, { ...pending, slot: at, amount: reserve ?? ceiling ?? {} }, out);
       }
       return;
     }
 
-    this.release(item, at, out);
+    this.release(item, at, now, out);
     work.event(item, 'paused', { detail: 'it waits for room in its budget', step: report.name }, out);
     work.waits.awaitBudget(item, report, out);
   }
@@ -77,7 +95,7 @@ export class Accounting {
     now: Millis,
     out: Effects,
   ): void {
-    item.hasWaitingCall = isIncurred !== true && !this.#budgets.hasRoom(item.record.agent, now, out);
+    item.hasWaitingCall = isIncurred !== true && !this.#budgets.hasRoom(item.key, now, out);
     if (item.hasWaitingCall) return;
     this.#budgets.holdForCall(item.key, pending.id, ceiling, out);
     this.reservations.store(item.key, { ...pending, slot: pending.id, amount: ceiling }, out);
@@ -109,9 +127,14 @@ export class Accounting {
     return null;
   }
 
+  /** Releases what a call has reserved. That is not part of a request, so it takes the time of the last input. */
+  endCall(item: Item, at: number, out: Effects): void {
+    this.release(item, at, this.#now, out);
+  }
+
   /** Call after each input. Wakes the handlers whose operations fit into their budgets now. */
   admitWaiting(now: Millis, out: ColdEffects): void {
-    const { lines, waits, items } = this.#workload;
+    const { lines, waits, items, claims } = this.#workload;
     this.#now = now;
     this.reservations.chargeOrphans(now, out);
     for (const [id, { key, expiresAt }] of this.#outside) {
@@ -122,10 +145,15 @@ export class Accounting {
       if (this.#budgets.isPaused(agent, now, out)) continue;
       let hasRoom = true;
       const admit = (key: string, { at, reserve, ceiling }: Wait): boolean => {
-        if (ceiling !== undefined && !(hasRoom &&= this.#budgets.hasRoom(agent, now, out))) return false;
+        if (ceiling !== undefined && !hasRoom) return false;
         const item = items.get(key)!;
-        if (awaitsAllowance(item)) return false;
+        if (awaitsAllowance(item) || claims.isWaiting(key, at)) return false;
         if (ceiling === undefined) return this.#budgets.admit(agent, key, at, reserve, now, out);
+        if (!this.#budgets.hasRoom(key, now, out)) {
+          // The agent's other items need not be asked about, unless it is a caller's budget that is used up.
+          hasRoom = payingAgents(item.record).length > 0;
+          return false;
+        }
         if (this.#awaitsOwnCalls(item)) return false;
         this.#budgets.holdForCall(key, at, ceiling, out, now);
         return true;
@@ -134,15 +162,21 @@ export class Accounting {
     }
   }
 
-  release(item: Item, at: number, out: Effects): void {
+  release(item: Item, at: number, now: Millis, out: Effects): void {
     this.#budgets.release(item.key, at, out);
+    this.#workload.claims.release(item.key, at, now, out);
     item.reserved?.delete(at);
+    item.admitted?.delete(at);
   }
 
   endRun(item: Item, now: Millis, out: Effects): void {
     if (item.hasWaitingCall === true) item.hasWaitingCall = false;
     this.reservations.chargeAll(item.key, now, out);
     this.#budgets.release(item.key, undefined, out);
+    item.admitted?.clear();
+    const { claims, calls } = this.#workload;
+    for (const at of claims.positions(item.key))
+      if (calls.get(item.key, at) === undefined) claims.release(item.key, at, now, out);
   }
 
   /** Charges what a run reports, less an estimate that was charged for the same attempt. */
@@ -168,7 +202,7 @@ export class Accounting {
       this.#workload.spending.add(agent, user === anonymousUser(correlation) ? undefined : user, spend, details, now, out);
     }
     this.#workload.series.advance(agent, now, out);
-    this.#budgets.spend(agent, spend, now, out);
+    this.#budgets.spend(key, spend, now, out);
     if (item === undefined) return;
     const { tokens = 0, usd = 0 } = spend;
     this.#workload.keyLimits.spend(item, spend, now, out);
@@ -202,7 +236,7 @@ export class Accounting {
    */
   findShortage(key: string, wanted: Spend, now: Millis): string | null {
     const agent = key.slice(0, key.indexOf('/'));
-    const accountName = this.#budgets.findExhaustedAccount(agent, wanted, now);
+    const accountName = this.#budgets.findExhaustedAccount(key, wanted, now);
     if (accountName !== undefined) return `the budget of the ${accountName === WHOLE ? 'fleet' : `agent ${agent}`} is exhausted`;
     const { allowance, spentUsd = 0 } = this.#workload.items.get(key)?.record ?? {};
     if (allowance !== undefined && !covers(allowance, toAmount(wanted))) {
@@ -217,12 +251,27 @@ export class Accounting {
   }
 
   /** Adds to the item's waits that it cannot start or continue because of a budget, and when that budget renews. */
-  describeWaits({ record, hasWaitingCall }: Item, waits: readonly MessageWait[], isQueued: boolean): readonly MessageWait[] {
-    const pausing = this.#budgets.findPausing(record.agent, this.#now);
+  describeWaits({ key, hasWaitingCall }: Item, waits: readonly MessageWait[], isQueued: boolean): readonly MessageWait[] {
+    const pausing = this.#budgets.findPausing(key, this.#now);
     const renewsAt = Math.max(...pausing.map(({ resumesAt }) => resumesAt ?? Infinity));
     const until = Number.isFinite(renewsAt) ? renewsAt : null;
     if (hasWaitingCall === true || (isQueued && pausing.length > 0)) return [...waits, { kind: 'budget', name: '', until }];
     return waits.map((wait) => (wait.kind === 'budget' ? { ...wait, until } : wait));
+  }
+
+  /** An operation that reserves nothing claims nothing from its own key, for which its allowance is enough. */
+  #claimKeys(item: Item, { at, reserve, ceiling }: Extract<Report, { do: 'admit' }>, now: Millis, out: Effects): ClaimState {
+    const { agent } = this.#workload.queueFor(item);
+    const amount = reserve ?? ceiling;
+    if (amount === undefined && agent.isMetered === true) return 'granted';
+
+    const own = amount === undefined ? undefined : ownKeyAccount(item.record, agent);
+    const demand = { ...(amount && { amount: toAmount(amount) }), ...(ceiling && { isCeiling: true as const }) };
+    for (const account of own === undefined ? payingKeys(item.record) : [own, ...payingKeys(item.record)]) {
+      const state = this.#workload.claims.acquire(item.key, at, account, demand, now, out);
+      if (state !== 'granted') return state;
+    }
+    return 'granted';
   }
 
   #tryHold(item: Item, { at, reserve, ceiling }: Extract<Report, { do: 'admit' }>, now: Millis, out: Effects): boolean {
@@ -230,7 +279,7 @@ export class Accounting {
     if (ceiling === undefined) return this.#budgets.admit(agent, item.key, at, reserve, now, out);
     // A call that has waited holds its earlier estimate.
     this.#budgets.release(item.key, at, out);
-    if (this.#awaitsOwnCalls(item) || !this.#budgets.hasRoom(agent, now, out)) return false;
+    if (this.#awaitsOwnCalls(item) || !this.#budgets.hasRoom(item.key, now, out)) return false;
     this.#budgets.holdForCall(item.key, at, ceiling, out);
     return true;
   }
@@ -250,14 +299,14 @@ export class Accounting {
    * Fails an operation that does not fit under the agent's `maxCostUsd`, and returns whether it did. Unlike a budget, that limit
    * never renews, so waiting would not help. Compensations, whose positions start at `COMPENSATIONS`, always run.
    */
-  #refuseOverCost(item: Item, report: Extract<Report, { do: 'admit' }>, out: ColdEffects): boolean {
+  #refuseOverCost(item: Item, report: Extract<Report, { do: 'admit' }>, now: Millis, out: ColdEffects): boolean {
     const { name, maxCostUsd } = this.#workload.queueFor(item).agent;
     if (maxCostUsd === undefined || report.at >= COMPENSATIONS) return false;
     const spent = item.record.spentUsd ?? 0;
     const wanted = report.reserve?.usd ?? 0;
     if (this.#budgets.fitsUnder(maxCostUsd - spent, item.key, report.at, wanted)) return false;
     const message = `"${report.name}" does not fit under the maxCostUsd of ${name}, $${maxCostUsd}: $${spent} is spent, and it reserves $${wanted}`;
-    this.release(item, report.at, out);
+    this.release(item, report.at, now, out);
     this.#workload.endOperation(item, report, { error: { kind: 'failed', reason: 'over-budget', message } }, out);
     return true;
   }

@@ -3,6 +3,8 @@
  * handler, step or call while its own budget or the flow's is exhausted. Windows are fixed and aligned to the Unix epoch, so a
  * window of one day starts at midnight UTC.
  *
+ * An item also spends from the accounts of the agents that have called it, its *payers*.
+ *
  * An item is one message at one agent, with the key `<agent>/<message id>`. An operation is a step or call of its handler, and
  * the parameter `at` is the operation's position in the item's step log.
  *
@@ -20,6 +22,7 @@ import { defineContract } from '../../../../../core/protocol/schemas/contract.ts
 import { Type } from '../../../../../core/protocol/schemas/schema.ts';
 import type { TableOf } from '../../../../../core/ports/index.ts';
 import type { Effects } from '../tables.ts';
+import { agentOfAccount } from './payers.ts';
 
 export type { Budget } from '../plan.ts';
 
@@ -114,7 +117,7 @@ export interface BudgetStatus {
   readonly limit: Budget | null;
   /** What counts against the budget: the current window if it has one, otherwise the total. */
   readonly used: Required<Spend>;
-  /** Everything that was ever reported. */
+  /** Everything that was ever reported. Under an agent's budget, that includes the agents that it has called. */
   readonly total: Required<Spend>;
   /** What running steps have reserved. Absent if they have reserved nothing. */
   readonly reserved?: Required<Spend>;
@@ -149,11 +152,14 @@ export interface Amount {
 interface Held extends Amount, Omit<Reservation, 'usd'> {
   readonly isCeiling?: true;
   readonly lapsesAt?: Millis | undefined;
+  readonly accounts: readonly string[];
 }
 
 export interface Account {
   readonly limit: Budget | null;
   readonly total: Amount;
+  /** The part of `total` that other agents have spent for this one. */
+  readonly delegated?: Amount;
   /** Spent in the window that contains `at`. */
   readonly window: Amount;
   /** `ceilings` is the part that model calls have reserved. */
@@ -176,6 +182,8 @@ export interface SharedBudgets {
   pausedUntil(accountName: string, limit: Budget, now: Millis, wanted?: Spend, ignoresCeilings?: boolean): Millis | null;
   /** The sum of the accounts of all partitions. */
   total(accountName: string, limit: Budget, now: Millis): BudgetStatus;
+  /** Whether a node of the previous release is running, which does not answer claims. */
+  hasEarlierNodes?(): boolean;
 }
 
 export const ZERO: Amount = { tokens: 0, nanoUsd: 0 };
@@ -183,6 +191,8 @@ const NO_SHORTAGE = { renewsAt: null, isWhole: false };
 const EMPTY: Account = { limit: null, total: ZERO, window: ZERO, at: 0, exhausted: false, resumesAt: null };
 
 export class Budgets {
+  /** The other agents whose budgets an item spends from. */
+  payersOf: (itemKey: string) => readonly string[] = () => [];
   readonly #limits = new Map<string, Budget | null>();
   readonly #accounts = new Map<string, Account>();
   /** The earliest end of a window in which something was spent. */
@@ -223,14 +233,16 @@ export class Budgets {
     this.#schedule(out);
   }
 
-  /** Adds to the accounts of the agent and of the flow. `spend` must have passed `findInvalidSpend`. */
-  spend(agent: string, spend: ChargedSpend, now: Millis, out: Effects): void {
+  /** Adds to all accounts of the item, which need not exist. `spend` must have passed `findInvalidSpend`. */
+  spend(itemKey: string, spend: ChargedSpend, now: Millis, out: Effects): void {
     const amount = toAmount(spend);
-    for (const accountName of [agent, WHOLE]) {
+    for (const accountName of this.#accountsOf(itemKey)) {
       const before = evaluate(this.#accounts.get(accountName) ?? EMPTY, now);
+      const isPayer = accountName !== WHOLE && accountName !== agentOfAccount(itemKey);
+      const delegated = isPayer && { delegated: addAmounts(before.delegated ?? ZERO, amount) };
       const window = before.limit?.perMs === undefined ? ZERO : addAmounts(before.window, amount);
       const after = evaluate(
-        { ...before, ...estimateFlag([spend]), total: addAmounts(before.total, amount), window, at: now },
+        { ...before, ...estimateFlag([spend]), ...delegated, total: addAmounts(before.total, amount), window, at: now },
         now,
       );
       this.#put(accountName, after, out);
@@ -247,7 +259,7 @@ export class Budgets {
 
   /** What the agent has spent in this partition. */
   spentBy(agent: string): Amount {
-    return this.#accounts.get(agent)?.total ?? ZERO;
+    return ownSpending(this.#accounts.get(agent) ?? EMPTY);
   }
 
   /** Whether the agent must not start a handler now. It first starts a new window in each account whose window has ended. */
@@ -272,16 +284,16 @@ export class Budgets {
     if (!this.#limits.has(agent) || this.#reservations.get(itemKey)?.has(at) === true) return true;
     if (reserve === undefined && this.#metered.has(agent)) return true;
     // A metered agent may be granted less than it asked for. `shortage` then tells whether waiting would grant more.
-    const { usd, ...shortage } = this.#affordable(agent, reserve?.usd ?? 0, now);
+    const { usd, ...shortage } = this.#affordable(agent, itemKey, reserve?.usd ?? 0, now);
     const wanted = { ...reserve, usd };
-    if (!this.#fits(agent, wanted, reserve === undefined, now, out)) return false;
+    if (!this.#fits(itemKey, wanted, reserve === undefined, now, out)) return false;
     if (reserve !== undefined) this.hold(itemKey, at, wanted, out, shortage);
     return true;
   }
 
   /** Whether a model call may start: the budgets have something left beside all reservations. */
-  hasRoom(agent: string, now: Millis, out: Effects): boolean {
-    return !this.isPaused(agent, now, out) && this.#fits(agent, {}, false, now, out);
+  hasRoom(itemKey: string, now: Millis, out: Effects): boolean {
+    return !this.isPaused(agentOfAccount(itemKey), now, out) && this.#fits(itemKey, {}, false, now, out);
   }
 
   /** Reserves the ceiling of a model call. `wokenAt` is set if the call has waited, and has yet to ask again. */
@@ -296,10 +308,13 @@ export class Budgets {
     return [...(this.#reservations.get(itemKey)?.values() ?? [])].reduce<Amount>(addAmounts, ZERO);
   }
 
-  /** The exhausted budgets that pause the agent. */
-  findPausing(agent: string, now: Millis): BudgetStatus[] {
+  /** The exhausted budgets that pause the item. */
+  findPausing(itemKey: string, now: Millis): BudgetStatus[] {
+    const agent = agentOfAccount(itemKey);
     if (!this.#limits.has(agent) || this.#metered.has(agent)) return [];
-    return [agent, WHOLE].flatMap((accountName) => this.#total(accountName, now) ?? []).filter(({ exhausted }) => exhausted);
+    return this.#accountsOf(itemKey)
+      .flatMap((accountName) => this.#total(accountName, now) ?? [])
+      .filter(({ exhausted }) => exhausted);
   }
 
   /** Reserves an amount without checking whether it fits. */
@@ -307,9 +322,9 @@ export class Budgets {
     this.#hold(itemKey, at, { ...toAmount(amount), ...shortage }, out);
   }
 
-  /** Returns the first account (the agent or `WHOLE`) that has nothing left, or less than `wanted`. Reservations are ignored. */
-  findExhaustedAccount(agent: string, wanted: Spend, now: Millis): string | undefined {
-    return [agent, WHOLE].find((accountName) => {
+  /** Returns the item's first account that has nothing left, or less than `wanted`. Reservations are ignored. */
+  findExhaustedAccount(itemKey: string, wanted: Spend, now: Millis): string | undefined {
+    return this.#accountsOf(itemKey).find((accountName) => {
       const status = this.#total(accountName, now);
       return status !== null && !canAfford({ ...status, reserved: inDollars(ZERO) }, wanted);
     });
@@ -343,7 +358,7 @@ export class Budgets {
       const reservation = held.get(slot);
       if (reservation === undefined) continue;
       held.delete(slot);
-      this.#reserve(itemKey, { ...reservation, ...negate(reservation) }, out);
+      this.#reserve({ ...reservation, ...negate(reservation) }, out);
       this.#mayHaveFreedBudget = true;
     }
     if (held.size === 0) this.#reservations.delete(itemKey);
@@ -389,9 +404,9 @@ export class Budgets {
    * How much of `usd` to reserve. A metered agent gets at most what its budgets have left. Other steps' reservations are not
    * subtracted, because they may go unused; `admit` makes the step wait for them instead.
    */
-  #affordable(agent: string, usd: number, now: Millis): Reservation {
+  #affordable(agent: string, itemKey: string, usd: number, now: Millis): Reservation {
     let granted: Reservation = { usd, renewsAt: null, isWhole: false };
-    for (const accountName of this.#metered.has(agent) ? [agent, WHOLE] : []) {
+    for (const accountName of this.#metered.has(agent) ? this.#accountsOf(itemKey) : []) {
       const account = this.#accounts.get(accountName);
       if (account?.limit?.usd === undefined) continue;
       const { limit } = account;
@@ -403,6 +418,12 @@ export class Budgets {
     return granted;
   }
 
+  #accountsOf(itemKey: string): string[] {
+    const agent = agentOfAccount(itemKey);
+    const payers = this.payersOf(itemKey).filter((payer) => payer !== agent && this.#limits.get(payer) != null);
+    return [agent, ...payers, WHOLE];
+  }
+
   /** An account summed over all partitions, or null if it has no limit. */
   #total(accountName: string, now: Millis): BudgetStatus | null {
     const account = this.#accounts.get(accountName);
@@ -410,8 +431,8 @@ export class Budgets {
     return this.#shared?.total(accountName, account.limit, now) ?? totalBudget([account], account.limit, now);
   }
 
-  #fits(agent: string, wanted: Spend, ignoresCeilings: boolean, now: Millis, out: Effects): boolean {
-    return [agent, WHOLE].every((accountName) => {
+  #fits(itemKey: string, wanted: Spend, ignoresCeilings: boolean, now: Millis, out: Effects): boolean {
+    return this.#accountsOf(itemKey).every((accountName) => {
       const account = this.#accounts.get(accountName);
       if (account?.limit == null) return true;
       const status = budgetStatus((ignoresCeilings ? withoutCeilings(account) : account) as unknown as Json);
@@ -424,14 +445,15 @@ export class Budgets {
     this.#hasLapseTimer = true;
   }
 
-  #hold(itemKey: string, slot: Slot, held: Held, out: Effects): void {
+  #hold(itemKey: string, slot: Slot, amount: Omit<Held, 'accounts'>, out: Effects): void {
     this.release(itemKey, slot, out);
+    const held = { ...amount, accounts: this.#accountsOf(itemKey) };
     this.#reservations.set(itemKey, (this.#reservations.get(itemKey) ?? new Map<Slot, Held>()).set(slot, held));
-    this.#reserve(itemKey, held, out);
+    this.#reserve(held, out);
   }
 
-  #reserve(itemKey: string, change: Held, out: Effects): void {
-    for (const accountName of [itemKey.slice(0, itemKey.indexOf('/')), WHOLE]) {
+  #reserve(change: Held, out: Effects): void {
+    for (const accountName of change.accounts) {
       const account = this.#accounts.get(accountName);
       if (account?.limit == null) continue;
       const { reserved } = account;
@@ -469,6 +491,11 @@ export class Budgets {
     if (at !== this.#windowEndsAt) out.timer(BUDGET_TIMER, at === Infinity ? null : at);
     this.#windowEndsAt = at;
   }
+}
+
+/** What an agent has spent itself, without the agents that it has called. */
+export function ownSpending({ total, delegated }: Account): Amount {
+  return delegated === undefined ? total : addAmounts(total, negate(delegated));
 }
 
 /** Reads a record of `BUDGET_TABLE`. */

@@ -1,7 +1,8 @@
 /**
  * The arithmetic of an agent's `perKey` budget, which limits the spending for each key, such as a customer. The partition that
  * owns a key keeps its account, and gives each run of a handler an allowance together with its permit to start (see
- * `key-limits.ts`). A step starts only within that allowance, so enforcing the limit needs no further round trip in a cluster.
+ * `key-limits.ts`). A step starts only within that allowance. The agents that a run calls spend from the same account, so each
+ * paid operation also reserves there (see `claims.ts`).
  */
 import type { Millis } from '../../../../../core/kernel/index.ts';
 import type { TableOf } from '../../../../../core/ports/index.ts';
@@ -47,6 +48,12 @@ export function computeAllowance(
   };
   const allowance = { tokens: share('tokens', budget.tokens !== undefined), nanoUsd: share('nanoUsd', budget.usd !== undefined) };
   return covers(allowance, SMALLEST_AMOUNT) ? allowance : null;
+}
+
+/** What the budget has left after `used`. */
+export function remainder({ tokens, usd }: Budget, used: Amount): Amount {
+  const limit = { tokens: tokens ?? UNLIMITED, nanoUsd: usd === undefined ? UNLIMITED : toAmount({ usd }).nanoUsd };
+  return subtractAmount(limit, used);
 }
 
 /** Whether an allowance is above zero, and at least `wanted`. */

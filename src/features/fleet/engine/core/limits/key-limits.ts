@@ -14,9 +14,19 @@ import { type TableOf, isRecordOf, recordValue } from '../../../../../core/ports
 import { type Amount, toAmount, type Spend, addAmounts, ZERO } from './budgets.ts';
 import type { InstancePool } from '../instances.ts';
 import type { Item } from '../items.ts';
-import { computeAllowance, covers, KEY_BUDGET_TABLE, type KeyAccount, subtractAmount, renewsAt } from './key-budget.ts';
+import {
+  computeAllowance,
+  covers,
+  KEY_BUDGET_TABLE,
+  type KeyAccount,
+  remainder,
+  subtractAmount,
+  renewsAt,
+} from './key-budget.ts';
 import type { Lifecycle } from '../lifecycle.ts';
 import { hashToPartition } from '../partitions/layout.ts';
+import type { OwnedAccounts } from './holds.ts';
+import { agentOfAccount, ownKeyAccount, payingKeys } from './payers.ts';
 import type { KeyLimit } from '../plan.ts';
 import { burstSize } from './rate.ts';
 import type { FlowMessage } from '../handlers/run-payload.ts';
@@ -82,7 +92,7 @@ export function poolGroup(shard: string): string {
   return `${shard}/${shard}`;
 }
 
-export class KeyLimits {
+export class KeyLimits implements OwnedAccounts {
   /** The instances of shards, by group. */
   readonly pools: Map<string, InstancePool> = new Map();
   readonly #lifecycle: Lifecycle;
@@ -168,11 +178,35 @@ export class KeyLimits {
     return false;
   }
 
+  /** Charges the item's own key, and those of its callers. */
   spend(item: Item, spend: Spend, now: Millis, out: Effects): void {
     const { record } = item;
-    if (record.limitKey === undefined || this.#lifecycle.queueFor(item).agent.perKey?.budget === undefined) return;
-    if (record.allowance !== undefined) record.allowance = subtractAmount(record.allowance, toAmount(spend));
-    this.#sendToKeyOwner(item, { do: 'spend', amount: { ...toAmount(spend) } }, now, out);
+    const amount = toAmount(spend);
+    const own = ownKeyAccount(record, this.#lifecycle.queueFor(item).agent);
+    for (const group of payingKeys(record)) {
+      if (group !== own) this.#send({ is: 'permit', do: 'spend', item: '', group, amount }, now, out);
+    }
+
+    if (own === undefined) return;
+    if (record.allowance !== undefined) record.allowance = subtractAmount(record.allowance, amount);
+    this.#sendToKeyOwner(item, { do: 'spend', amount: { ...amount } }, now, out);
+  }
+
+  balance(group: string, now: Millis): ReturnType<OwnedAccounts['balance']> {
+    const budget = this.#limitsForGroup(group)?.budget;
+    if (budget === undefined) return null;
+    const account = this.#groups.get(group)?.account ?? null;
+    const isCurrent = account !== null && renewsAt(account, budget) > now;
+    if (!isCurrent) return { left: remainder(budget, ZERO), renewsAt: Infinity };
+    return { left: remainder(budget, account.used), renewsAt: renewsAt(account, budget) };
+  }
+
+  /** The partition that owns a group, or undefined if that is this one. */
+  findOwner(group: string): number | undefined {
+    const { partition } = this.#lifecycle;
+    if (partition === undefined) return undefined;
+    const owner = hashToPartition(partition.layout, { name: agentOfAccount(group) }, group.slice(group.indexOf('/') + 1));
+    return owner === partition.number ? undefined : owner;
   }
 
   /** Returns the item's permit, or withdraws its request. */
@@ -287,13 +321,14 @@ export class KeyLimits {
   }
 
   #sendToKeyOwner(item: Item, request: Pick<PermitTransfer, 'do'> & Record<string, Json>, now: Millis, out: Effects): void {
-    const { partition } = this.#lifecycle;
     const { agent, limitKey } = item.record;
-    const transfer = { is: 'permit', item: item.key, group: `${agent}/${limitKey}`, ...request } as PermitTransfer;
-    const to =
-      partition === undefined ? undefined : hashToPartition(partition.layout, this.#lifecycle.queueFor(item).agent, limitKey!);
-    if (to === partition?.number) this.receive(transfer, undefined, now, out);
-    else partition!.streams.send(to!, transfer, out);
+    this.#send({ is: 'permit', item: item.key, group: `${agent}/${limitKey}`, ...request } as PermitTransfer, now, out);
+  }
+
+  #send(transfer: PermitTransfer, now: Millis, out: Effects): void {
+    const owner = this.findOwner(transfer.group);
+    if (owner === undefined) this.receive(transfer, undefined, now, out);
+    else this.#lifecycle.partition!.streams.send(owner, transfer, out);
   }
 
   /**

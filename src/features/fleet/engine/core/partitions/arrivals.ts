@@ -58,6 +58,8 @@ export class Arrivals {
         return this.#acceptMessage(from, transfer, context, out);
       case 'permit':
         return work.keyLimits.receive(transfer, from, context.now, out);
+      case 'claim':
+        return work.claims.receive(transfer, from, context.now, out);
       case 'key':
         return work.emittedKeys.receive(transfer, from, context, out);
       case 'find':
@@ -135,6 +137,7 @@ export class Arrivals {
     item.record.callers = callers;
     if (owner !== undefined) item.record.owner = owner;
     if (transfer.parent !== undefined) item.record.parent = transfer.parent;
+    if (transfer.payers !== undefined) item.record.payers = transfer.payers;
     if (isAwaited === true) item.record.origin = from;
     if (isAwaited === true && owner === undefined) item.record.resultId = message.id;
     work.items.save(item);

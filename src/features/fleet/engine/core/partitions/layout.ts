@@ -84,7 +84,7 @@ export function readLabel(data: Json, name: string): string | undefined {
 }
 
 /** Chooses one of the agent's partitions by a hash of `text`. */
-export function hashToPartition({ common, placed }: Layout, { name }: Receiver, text: string): number {
+export function hashToPartition({ common, placed }: Layout, { name }: Pick<Receiver, 'name'>, text: string): number {
   const partitions = placed.get(name) ?? common;
   hashKey([0x7061, 0x7274], text, hash);
   return partitions[(hash[0]! >>> 0) % partitions.length]!;

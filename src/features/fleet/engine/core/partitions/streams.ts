@@ -8,6 +8,7 @@
 import type { Id, Json, Millis } from '../../../../../core/kernel/index.ts';
 import type { TableOf } from '../../../../../core/ports/index.ts';
 import type { Amount } from '../limits/budgets.ts';
+import type { Demand } from '../limits/holds.ts';
 import type { InputOptions } from '../input-options.ts';
 import type { Ending, MessageTarget, StoredError } from '../handlers/steps.ts';
 import type { Effects } from '../tables.ts';
@@ -46,6 +47,8 @@ export interface MessageTransfer {
   readonly parent?: string;
   /** For a call: the agents and ordering keys of all handlers that wait for it, to detect deadlocks. */
   readonly callers?: readonly string[];
+  /** See `ItemRecord.payers`. */
+  readonly payers?: readonly string[];
   /** The sender's loop detection for the input that caused this message. */
   readonly followed?: Readonly<TrackedInput>;
   readonly options?: InputOptions;
@@ -58,6 +61,13 @@ export type PermitTransfer = { readonly is: 'permit'; readonly item: string; rea
   | { readonly do: 'retired'; readonly instance: string }
   | { readonly do: 'spend'; readonly amount: Amount }
   | { readonly do: 'start' | 'release' }
+);
+
+/** Between an operation and the partition that owns an account. See `claims.ts`. */
+export type ClaimTransfer = { readonly is: 'claim'; readonly claim: string; readonly account: string } & (
+  | { readonly do: 'ask'; readonly demand: Demand }
+  | { readonly do: 'answer'; readonly state: 'granted' | 'waiting' | 'due' }
+  | { readonly do: 'release' }
 );
 
 /**
@@ -89,6 +99,7 @@ export type Transfer =
   | RequestTransfer
   | MessageTransfer
   | PermitTransfer
+  | ClaimTransfer
   | { readonly is: 'output'; readonly message: Json }
   | { readonly is: 'ended'; readonly key: string; readonly ending: Ending }
   | { readonly is: 'cancel-item'; readonly key: string }

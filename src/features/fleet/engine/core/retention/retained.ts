@@ -34,6 +34,7 @@ const PROGRESS = [
   'priority',
   'spentUsd',
   'parent',
+  'payers',
   'heldKey',
 ] as const;
 
