@@ -165,7 +165,7 @@ it('a fleet keeps its guarantees for steps, signals, budgets and progress under 
 it.for([
   ['a stored step ran again', () => vi.spyOn(Recovery.prototype, 'retry').mockImplementation(retryFromStart)],
   ['a signal was lost', () => vi.spyOn(Waits.prototype, 'take').mockReturnValue(null)],
-  ['a budget was overspent', () => vi.spyOn(Budgets.prototype, 'admit').mockReturnValue(true)],
+  ['a budget was overspent', () => ['admit', 'hasRoom'].map((name) => vi.spyOn(Budgets.prototype, name).mockReturnValue(true))],
   ['a healthy key did not finish', () => vi.spyOn(AgentCircuit.prototype, 'admit').mockImplementation(admitAsRetry)],
 ])('the checker detects an injected bug where %s', async ([violation, plant], { annotate }) => {
   await annotate('each seed simulates weeks of a fleet');

@@ -39,8 +39,9 @@ import type { ReservationState } from './limits/accounting.ts';
 import { RESERVATION_TABLE } from './limits/reservations.ts';
 import { CLAIM_TABLE } from './limits/claims.ts';
 import { HOLD_TABLE, HOLD_TIMER } from './limits/holds.ts';
+import { SITE_COST_TABLE } from './limits/site-costs.ts';
 import { BREAKER_TABLE } from './limits/breaker.ts';
-import { type Reservation, BUDGET_TABLE, type Charge, ChargeIntent } from './limits/budgets.ts';
+import { type Reservation, BUDGET_TABLE, type Charge, ChargeIntent, type Spend } from './limits/budgets.ts';
 import { type Release, RELEASE_TABLE } from './canary.ts';
 import { COMPENSATING_TABLE } from './handlers/cancellation.ts';
 import { type Advance, AdvanceIntent } from './canary-releases.ts';
@@ -119,8 +120,8 @@ export interface FlowQueries {
   receipt(question: { key: string }): string | null;
   reservation(question: { key: string }): Reservation | null;
   'call-reservation'(question: { key: string; id: string }): ReservationState;
-  /** In a cluster: whether the budgets have admitted the operation at the position `at` of a running item. */
-  admitted(question: { key: string; at: number }): boolean;
+  /** In a cluster: what a running item's operation has reserved, or null if the budgets have not admitted it. */
+  admission(question: { key: string; at: number }): { readonly ceiling?: Spend } | null;
   signals(question: { id: string }): SignalState;
   'takes-signal'(question: { id: string }): boolean;
   parts(question: { id: string }): readonly OpenPart[];
@@ -206,6 +207,8 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
         work.claims.load(record.value);
       } else if (isRecordOf(HOLD_TABLE, record)) {
         work.claims.holds.load(record.value);
+      } else if (isRecordOf(SITE_COST_TABLE, record)) {
+        work.claims.sites.load(key, record.value);
       } else if (isRecordOf(RETAINED_TABLE, record)) {
         work.recovery.retained.load(key, record.value);
       } else if (isRecordOf(COLD_COUNT_TABLE, record)) {
@@ -294,7 +297,10 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
       running: () => this.#runs.count,
       reservation: ({ key }) => this.#runs.budgets.firstReservation(key),
       'call-reservation': ({ key, id }) => this.#runs.accounting.describeReservation(key, id),
-      admitted: ({ key, at }) => items.get(key)?.admitted?.has(at) === true,
+      admission: ({ key, at }) => {
+        const admission = items.get(key)?.admitted?.get(at);
+        return admission === undefined ? null : { ...(admission.ceiling && { ceiling: admission.ceiling }) };
+      },
       receipt: ({ key }) => openReceipt(items.withInputKey(keyDigest(key))),
       pending: ({ id }) => [...items.causedBy(id)].some(({ record }) => record.resultId === id),
       'has-open-work': ({ id }) => this.#work.waits.isOpen(id),

@@ -217,6 +217,13 @@ export class ItemRecord {
   declare payers?: readonly string[] | undefined;
 }
 
+export interface Admission {
+  readonly ceiling: Spend | undefined;
+  /** The call sites of a step that states no cost. */
+  readonly sites: readonly string[];
+  spent: Amount;
+}
+
 export class Item {
   readonly key: string;
   readonly id: Id;
@@ -229,8 +236,8 @@ export class Item {
   staged: Map<number, Json[]> | null = null;
   /** What its running steps have reserved from its allowance, by operation position. */
   declare reserved?: Map<number, Amount> | undefined;
-  /** In a cluster: the positions of the operations that the budgets have admitted in its current run. */
-  declare admitted?: Set<number> | undefined;
+  /** The operations that the budgets have admitted in its current run, by position. */
+  declare admitted?: Map<number, Admission> | undefined;
   /** Whether a model call inside one of its running steps waits for a budget. */
   declare hasWaitingCall?: boolean;
   /** The error of a step without retry options that has failed in its current run. */

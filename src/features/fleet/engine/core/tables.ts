@@ -54,6 +54,7 @@ export const FLOW_TABLES = {
   said: { owner: 'none', reason: 'empty once the migration at open has ended' },
   sample: { owner: 'none', reason: 'metrics of agents' },
   series: { owner: 'none', reason: 'metrics of agents' },
+  'site-cost': { owner: 'none', reason: "amounts under the hash of a step's name or code" },
   span: { owner: 'none', reason: "counters and the hash of a user, until the input's work ends" },
   spending: { owner: 'none', reason: 'daily totals that name no user' },
   'spending-head': { owner: 'none', reason: 'the position of the spending records' },

@@ -137,7 +137,7 @@ export class Workload implements Lifecycle {
     this.lines = new Map(agents.map((agent) => [agent.name, new AgentQueue(agent, options.partition?.limits)]));
     this.partition = options.partition === undefined ? undefined : new Partition(options.partition, options.address);
     this.claims = new Claims({
-      accounts: this.keyLimits,
+      keyAccounts: this.keyLimits,
       partition: this.partition,
       findOwner: (account) => this.keyLimits.findOwner(account),
       isAnswered: () => options.partition?.budgets?.hasEarlierNodes?.() === false,

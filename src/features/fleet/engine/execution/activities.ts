@@ -107,7 +107,7 @@ type SharedServices = Omit<
   | 'suspended'
   | 'keep'
   | 'describeReservation'
-  | 'isAdmitted'
+  | 'readAdmission'
 >;
 
 type Listener = (index: number, entry: StepEntry) => void;
@@ -316,7 +316,7 @@ export class FlowActivities {
         suspended: kept?.handler,
         keep: (handler) => this.#keepInMemory(key, handler, listener!),
         describeReservation: (id) => askFlow(this.#port, { ask: 'call-reservation', key, id }),
-        isAdmitted: (at) => askFlow(this.#port, { ask: 'admitted', key, at }),
+        readAdmission: (at) => askFlow(this.#port, { ask: 'admission', key, at }),
         ...services,
         ...(payload.payers && !isSystemAgent(plan.name) && this.#payersServices(plan, payload, hooks)),
       };

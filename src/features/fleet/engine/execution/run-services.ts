@@ -70,8 +70,8 @@ export interface FlowServices {
   readonly hasOpenWork: (inputId: string) => Promise<boolean>;
   /** Whether the call with this id, inside a running step, has got its reservation. */
   readonly describeReservation: (id: string) => Promise<ReservationState>;
-  /** In a cluster: whether the budgets have admitted the operation at this position. */
-  readonly isAdmitted: (at: number) => Promise<boolean>;
+  /** In a cluster: what the operation at this position has reserved, or null if the budgets have not admitted it. */
+  readonly readAdmission: (at: number) => Promise<{ readonly ceiling?: Spend } | null>;
   /** In a cluster: reads the reservations of all nodes afresh, and resolves with whether they fit into the budgets. */
   readonly confirmReservation: ((ceiling?: Spend) => Promise<boolean>) | undefined;
   /**

@@ -29,22 +29,28 @@ export class StepBudget {
   readonly #open = new Set<string>();
   /** Set while the cost of finished calls is reserved instead of charged. */
   #chargeIncurred: (() => void) | null = null;
+  readonly #coversCalls: boolean;
   #calls = 0;
   #waiting = 0;
   #hasEnded = false;
   #restoreHandlerLimit: (() => void) | null = null;
 
-  /** `isReserved`: the step has a reservation of its own, which covers the calls in it. */
-  constructor(id: string, isReserved: boolean, execution: Execution, environment: RunEnvironment) {
+  /**
+   * `reserved` is what the step itself has reserved. A `stated` amount covers the calls in it. The `usual` cost of its call site
+   * gives way to their own reservations.
+   */
+  constructor(id: string, reserved: 'stated' | 'usual' | 'nothing', execution: Execution, environment: RunEnvironment) {
     this.id = id;
     this.#execution = execution;
     this.#environment = environment;
-    if (isReserved) this.#open.add(id);
+    this.#coversCalls = reserved === 'stated';
+    if (reserved !== 'nothing') this.#open.add(id);
   }
 
   /** Waits until the call's reservation is durable. An optional call waits only for other calls, and fails if nothing is left. */
   async reserveCall(estimate: () => CallEstimate, signal: AbortSignal, isOptional = false): Promise<SettleCall> {
-    if (this.#hasEnded || this.#open.has(this.id)) return () => {};
+    if (this.#hasEnded || this.#coversCalls) return () => {};
+    this.#settle(this.id, false);
     const id = `${this.id}.${(this.#calls += 1)}`;
     const amounts = estimate();
 
@@ -64,7 +70,7 @@ export class StepBudget {
 
   /** Reserves the cost of finished calls. `charge` is called before the step waits, or steps could wait for each other forever. */
   holdIncurred(amount: Required<Spend>, details: SpendDetails, charge: () => void): void {
-    if (this.#hasEnded || this.#open.has(this.id)) return;
+    if (this.#hasEnded || this.#coversCalls) return;
     if (this.#waiting > 0 || amount.tokens === 0) return charge();
     this.#chargeIncurred = charge;
     const pending = { id: `${this.id}.0`, expected: amount, details };

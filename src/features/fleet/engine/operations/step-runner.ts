@@ -31,7 +31,7 @@ import {
   type StoredError,
 } from '../core/index.ts';
 import type { BudgetRequest } from '../core/handlers/steps.ts';
-import type { CallEstimate } from '../core/limits/budgets.ts';
+import type { CallEstimate, Spend } from '../core/limits/budgets.ts';
 import { type SettleCall, StepBudget } from './step-budget.ts';
 import type { BeginOperation } from '../execution/execution-types.ts';
 import type { Execution } from '../execution/execution.ts';
@@ -226,18 +226,21 @@ export class StepRunner {
     const { execution, environment } = this.#options;
     const pauses = (): number => execution.log.operations.get(operation.at)?.pauses ?? 0;
     const before = pauses();
+    let ceiling: Spend | undefined;
     for (let polls = 0; ; polls++) {
       await execution.send({ do: 'admit', ...operation, ...request });
       if (execution.isAbandoned(operation.at)) return false;
       if (execution.isOver || pauses() > before || execution.log.operations.get(operation.at)?.state === 'ended') return false;
       const { flow, io } = environment();
-      if (flow?.confirmReservation === undefined || (await flow.isAdmitted(operation.at))) break;
+      if (flow?.confirmReservation === undefined) return true;
+      const admission = await flow.readAdmission(operation.at);
+      ceiling = admission?.ceiling;
+      if (admission !== null) break;
       if (io.signal.aborted) return false;
       await new Promise<void>((resolve) => void environment().pause(backoffMs(polls, CLAIM_POLL_MS, CLAIM_POLL_MS_MAX), resolve));
     }
 
-    const { reserve, ceiling } = request;
-    if ((reserve ?? ceiling) === undefined || (await environment().flow?.confirmReservation?.(ceiling)) !== false) {
+    if ((request.reserve ?? ceiling) === undefined || (await environment().flow?.confirmReservation?.(ceiling)) !== false) {
       return !execution.isOver;
     }
     void execution.send({ do: 'pause', ...operation, ms: Math.ceil(Math.random() * CONTENDED_MS) });
@@ -332,17 +335,26 @@ export class StepRunner {
     const { execution, payload } = this.#options;
     const id = `${payload.run}-${(this.#attemptCount += 1)}`;
     // An exhausted budget would never let a suspended step continue, so an optional one reserves inside its function.
-    if (plan.isOptional === true) return new StepBudget(id, false, execution, environment);
+    if (plan.isOptional === true) return new StepBudget(id, 'nothing', execution, environment);
 
     const { reserve } = plan;
     const { ceiling, expected = reserve, details = {} } = plan.estimate?.() ?? {};
+    const stated = reserve === undefined ? ceiling && { ceiling } : { reserve };
+    const pending = { id, expected: expected ?? {}, details };
     // A metered agent commits its spending while it works.
-    const pending = environment.flow?.plan.isMetered === true ? undefined : expected && { id, expected, details };
-    const budget = new StepBudget(id, pending !== undefined, execution, environment);
-    const amount = reserve === undefined ? ceiling && { ceiling } : { reserve };
-    if (await this.admit(operation, { ...amount, ...(pending && { pending }) })) return budget;
+    const isMetered = environment.flow?.plan.isMetered === true;
+    const request = isMetered ? stated : { ...(stated ?? { sites: this.#hashSites(plan) }), pending };
+    const budget = new StepBudget(id, isMetered ? 'nothing' : stated ? 'stated' : 'usual', execution, environment);
+    if (await this.admit(operation, request)) return budget;
     budget.end(false);
     return null;
+  }
+
+  /** See `site-costs.ts`. The steps of all tools have the same function. */
+  #hashSites({ name, run }: StepPlan): string[] {
+    const { tool } = this.#options.execution.items;
+    const sites = name === tool?.stepName ? [`tool ${tool.name}`] : [`name ${name}`, `code ${String(run)}`];
+    return sites.map((site) => sha256Hex(site).slice(0, 16));
   }
 
   /** Runs one attempt of a step. It then sends the actor the result, the error, or the pause before the next attempt. */

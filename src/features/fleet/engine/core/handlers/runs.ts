@@ -304,6 +304,7 @@ export class HandlerRuns {
 
       case 'store': {
         const { value, error } = report;
+        if (error === undefined) this.accounting.learnCost(item, report.at, out);
         this.accounting.release(item, report.at, now, out);
         return work.endOperation(item, report, error === undefined ? (value === undefined ? {} : { value }) : { error }, out);
       }

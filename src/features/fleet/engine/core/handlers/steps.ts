@@ -223,10 +223,14 @@ export interface UnreportedCalls {
   readonly unpriced?: { readonly tokens: number; readonly model?: string };
 }
 
-/** What an operation reserves: the amount of its option `reserve`, or else the ceiling of its model call. */
+/**
+ * What an operation reserves: the amount of its option `reserve`, or else the ceiling of its model call, or else the most
+ * that its call sites have cost. `sites` are their hashes, the most specific first.
+ */
 export interface BudgetRequest {
   readonly reserve?: Spend;
   readonly ceiling?: Spend;
+  readonly sites?: readonly string[];
   readonly pending?: PendingCost;
 }
 

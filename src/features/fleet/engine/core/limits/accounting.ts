@@ -12,9 +12,11 @@ import type { ColdEffects, Effects } from '../tables.ts';
 import { anonymousUser } from '../users.ts';
 import type { Workload } from '../workload.ts';
 import {
+  addAmounts,
   type Budgets,
   type Charge,
   type ChargedSpend,
+  inDollars,
   RESERVED_BY_OTHERS,
   type Spend,
   type SpendDetails,
@@ -26,9 +28,12 @@ import { covers, subtractAmount } from './key-budget.ts';
 import { awaitsAllowance } from './key-limits.ts';
 import { ownKeyAccount, payingAgents, payingKeys } from './payers.ts';
 import { Reservations } from './reservations.ts';
+import { FIRST_STEP, siteName } from './site-costs.ts';
 
 /** A reservation from outside a handler has no run that ends it if its node dies. This is longer than any embedding request. */
 const OUTSIDE_RESERVATION_MS_MAX = 300_000;
+
+type AdmitRequest = Extract<Report, { do: 'admit' }>;
 
 /** The outcome of a `reserve` request. `shortage` describes a limit that has nothing left, even without its reservations. */
 export interface ReservationState {
@@ -68,24 +73,36 @@ export class Accounting {
   }
 
   /** Reserves for an operation, or else pauses or fails it. While another partition has yet to answer, the handler asks again. */
-  admit(item: Item, report: Extract<Report, { do: 'admit' }>, now: Millis, out: ColdEffects): void {
+  admit(item: Item, request: AdmitRequest, now: Millis, out: ColdEffects): void {
     const work = this.#workload;
-    const { at, reserve, ceiling, pending } = report;
-    if (this.#refuseOverCost(item, report, now, out)) return;
-    const claim = work.keyLimits.admit(item, at, reserve) ? this.#claimKeys(item, report, now, out) : 'waiting';
+    const { at, reserve, pending } = request;
+    if (this.#refuseOverCost(item, request, now, out)) return;
+
+    const sites = request.sites?.map((hash) => siteName(item.record.agent, hash)) ?? [];
+    let claim = work.keyLimits.admit(item, at, reserve) ? this.#claimFirstStep(item, at, sites, now, out) : 'waiting';
+    const siteCost = this.#findSiteCost(sites);
+    const ceiling = request.ceiling ?? siteCost;
+    const report = { ...request, ...(ceiling && { ceiling }) };
+    if (claim === 'granted') claim = this.#claimKeys(item, report, now, out);
     if (claim === 'asked') return;
-    if (claim === 'granted' && this.#tryHold(item, report, now, out)) {
-      if (work.partition !== undefined) (item.admitted ??= new Set()).add(at);
-      if ((reserve ?? ceiling) === undefined) work.claims.release(item.key, at, now, out);
-      if (pending !== undefined) {
-        this.reservations.store(item.key, { ...pending, slot: at, amount: reserve ?? ceiling ?? {} }, out);
-      }
-      return;
+    if (claim === 'waiting' || !this.#tryHold(item, report, now, out)) {
+      this.release(item, at, now, out);
+      work.event(item, 'paused', { detail: 'it waits for room in its budget', step: report.name }, out);
+      return work.waits.awaitBudget(item, report, out);
     }
 
-    this.release(item, at, now, out);
-    work.event(item, 'paused', { detail: 'it waits for room in its budget', step: report.name }, out);
-    work.waits.awaitBudget(item, report, out);
+    (item.admitted ??= new Map()).set(at, { ceiling, sites, spent: ZERO });
+    const amount = reserve ?? ceiling;
+    if (amount === undefined && sites.length === 0) work.claims.release(item.key, at, now, out);
+    if (amount !== undefined && pending !== undefined) {
+      this.reservations.store(item.key, { ...pending, expected: siteCost ?? pending.expected, slot: at, amount }, out);
+    }
+  }
+
+  /** Notes what a step has cost, for the later steps of its call sites. */
+  learnCost({ admitted }: Item, at: number, out: Effects): void {
+    const { sites = [], spent = ZERO } = admitted?.get(at) ?? {};
+    for (const site of sites) this.#workload.claims.sites.learn(site, spent, out);
   }
 
   /** An allowance and `maxCostUsd` do not delay such a call, because neither grows while its step runs. */
@@ -96,7 +113,11 @@ export class Accounting {
     out: Effects,
   ): void {
     item.hasWaitingCall = isIncurred !== true && !this.#budgets.hasRoom(item.key, now, out);
-    if (item.hasWaitingCall) return;
+    if (item.hasWaitingCall) {
+      // The wait may last until a caller's budget renews, which must not hold up the steps of other callers.
+      if (this.findShortage(item.key, {}, now) !== null) this.#workload.claims.releaseSites(item.key, now, out);
+      return;
+    }
     this.#budgets.holdForCall(item.key, pending.id, ceiling, out);
     this.reservations.store(item.key, { ...pending, slot: pending.id, amount: ceiling }, out);
   }
@@ -163,6 +184,7 @@ export class Accounting {
   }
 
   release(item: Item, at: number, now: Millis, out: Effects): void {
+    this.#learnIfPaid(item, at, out);
     this.#budgets.release(item.key, at, out);
     this.#workload.claims.release(item.key, at, now, out);
     item.reserved?.delete(at);
@@ -173,6 +195,7 @@ export class Accounting {
     if (item.hasWaitingCall === true) item.hasWaitingCall = false;
     this.reservations.chargeAll(item.key, now, out);
     this.#budgets.release(item.key, undefined, out);
+    for (const at of item.admitted?.keys() ?? []) this.#learnIfPaid(item, at, out);
     item.admitted?.clear();
     const { claims, calls } = this.#workload;
     for (const at of claims.positions(item.key))
@@ -180,7 +203,10 @@ export class Accounting {
   }
 
   /** Charges what a run reports, less an estimate that was charged for the same attempt. */
-  report({ key, spend: reported, details, attemptId }: Extract<Report, { do: 'spend' }>, now: Millis, out: Effects): void {
+  report({ key, at, spend: reported, details, attemptId }: Extract<Report, { do: 'spend' }>, now: Millis, out: Effects): void {
+    const step = at === undefined ? undefined : this.#workload.items.get(key)?.admitted?.get(at);
+    if (step !== undefined) step.spent = addAmounts(step.spent, toAmount(reported));
+
     const spend = attemptId === undefined ? reported : this.reservations.report(key, attemptId, reported, out);
     const rest =
       spend === reported ? details : { ...details, unpricedTokens: Math.min(details?.unpricedTokens ?? 0, spend.tokens ?? 0) };
@@ -259,8 +285,31 @@ export class Accounting {
     return waits.map((wait) => (wait.kind === 'budget' ? { ...wait, until } : wait));
   }
 
+  /** A step that has failed without a cost says nothing about those that succeed. */
+  #learnIfPaid(item: Item, at: number, out: Effects): void {
+    const { tokens, nanoUsd } = item.admitted?.get(at)?.spent ?? ZERO;
+    if (tokens + nanoUsd > 0) this.learnCost(item, at, out);
+  }
+
+  /** The cost of the most specific site that is known, unless that is zero. */
+  #findSiteCost(sites: readonly string[]): Spend | undefined {
+    const { tokens, nanoUsd } = sites.map((site) => this.#workload.claims.sites.get(site)).find(Boolean) ?? ZERO;
+    return tokens + nanoUsd === 0 ? undefined : inDollars({ tokens, nanoUsd });
+  }
+
+  /** Claims the step's sites up to the first whose cost is known. */
+  #claimFirstStep({ key }: Item, at: number, sites: readonly string[], now: Millis, out: Effects): ClaimState {
+    const { claims } = this.#workload;
+    for (const site of sites) {
+      if (claims.sites.get(site) !== undefined) break;
+      const state = claims.acquire(key, at, site, FIRST_STEP, now, out);
+      if (state !== 'granted') return state;
+    }
+    return 'granted';
+  }
+
   /** An operation that reserves nothing claims nothing from its own key, for which its allowance is enough. */
-  #claimKeys(item: Item, { at, reserve, ceiling }: Extract<Report, { do: 'admit' }>, now: Millis, out: Effects): ClaimState {
+  #claimKeys(item: Item, { at, reserve, ceiling }: AdmitRequest, now: Millis, out: Effects): ClaimState {
     const { agent } = this.#workload.queueFor(item);
     const amount = reserve ?? ceiling;
     if (amount === undefined && agent.isMetered === true) return 'granted';
@@ -274,7 +323,7 @@ export class Accounting {
     return 'granted';
   }
 
-  #tryHold(item: Item, { at, reserve, ceiling }: Extract<Report, { do: 'admit' }>, now: Millis, out: Effects): boolean {
+  #tryHold(item: Item, { at, reserve, ceiling }: AdmitRequest, now: Millis, out: Effects): boolean {
     const { agent } = item.record;
     if (ceiling === undefined) return this.#budgets.admit(agent, item.key, at, reserve, now, out);
     // A call that has waited holds its earlier estimate.
@@ -299,7 +348,7 @@ export class Accounting {
    * Fails an operation that does not fit under the agent's `maxCostUsd`, and returns whether it did. Unlike a budget, that limit
    * never renews, so waiting would not help. Compensations, whose positions start at `COMPENSATIONS`, always run.
    */
-  #refuseOverCost(item: Item, report: Extract<Report, { do: 'admit' }>, now: Millis, out: ColdEffects): boolean {
+  #refuseOverCost(item: Item, report: AdmitRequest, now: Millis, out: ColdEffects): boolean {
     const { name, maxCostUsd } = this.#workload.queueFor(item).agent;
     if (maxCostUsd === undefined || report.at >= COMPENSATIONS) return false;
     const spent = item.record.spentUsd ?? 0;

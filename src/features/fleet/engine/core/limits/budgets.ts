@@ -627,6 +627,6 @@ export function addAmounts(a: Amount, b: Amount): Amount {
   return { tokens: a.tokens + b.tokens, nanoUsd: a.nanoUsd + b.nanoUsd };
 }
 
-function inDollars({ tokens, nanoUsd }: Amount): Required<Spend> {
+export function inDollars({ tokens, nanoUsd }: Amount): Required<Spend> {
   return { tokens, usd: nanoUsd / NANO };
 }

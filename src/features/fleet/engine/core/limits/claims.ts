@@ -1,6 +1,6 @@
 /**
- * Reserves for operations in accounts that one partition owns, such as the budget of a key, which a handler shares with all the
- * agents that it calls. This is the side of the operation, and `holds.ts` is that of the account.
+ * Reserves for operations in accounts that one partition owns: the budget of a key, which a handler shares with all the
+ * agents that it calls, and the turn of a call site's first step. This is the side of the operation, and `holds.ts` is that of the account.
  *
  * An operation makes one *claim* after the other. If one has to wait, it gives the others back, so that no two operations wait
  * for each other. The owner says when the waiting claim is due, and the operation then starts over.
@@ -11,6 +11,7 @@ import type { Partition } from '../partitions/partition.ts';
 import type { ClaimTransfer } from '../partitions/streams.ts';
 import type { Effects } from '../tables.ts';
 import { type Demand, Holds, type OwnedAccounts } from './holds.ts';
+import { isSite, SiteCosts } from './site-costs.ts';
 
 /** Has a `Claim` under its id. */
 export const CLAIM_TABLE: TableOf<'claim', Claim> = 'claim';
@@ -30,7 +31,7 @@ interface Claim {
 }
 
 export interface ClaimHost {
-  readonly accounts: OwnedAccounts;
+  readonly keyAccounts: OwnedAccounts;
   readonly partition: Partition | undefined;
   /** The partition that owns the account, or undefined if that is this one. */
   readonly findOwner: (account: string) => number | undefined;
@@ -40,6 +41,7 @@ export interface ClaimHost {
 
 export class Claims {
   readonly holds: Holds;
+  readonly sites: SiteCosts = new SiteCosts();
   /** Called when an operation no longer waits for its claim. */
   onDue: () => void = () => {};
   readonly #host: ClaimHost;
@@ -50,7 +52,9 @@ export class Claims {
 
   constructor(host: ClaimHost) {
     this.#host = host;
-    this.holds = new Holds(host.accounts, (to, transfer, now, out) => this.#send(to, transfer, now, out));
+    const balance: OwnedAccounts['balance'] = (account, now) =>
+      isSite(account) ? this.sites.balance(account) : host.keyAccounts.balance(account, now);
+    this.holds = new Holds({ balance }, (to, transfer, now, out) => this.#send(to, transfer, now, out));
   }
 
   load(claim: Claim): void {
@@ -89,6 +93,12 @@ export class Claims {
     for (const claim of this.#find(item, at)) if (claim.state !== 'waiting') this.#release(claim, now, out);
   }
 
+  /** Lets other steps be the first of their call sites instead of the item's. */
+  releaseSites(item: string, now: Millis, out: Effects): void {
+    const claims = this.positions(item).flatMap((at) => this.#find(item, at));
+    for (const claim of claims) if (claim.state === 'granted' && isSite(claim.account)) this.#release(claim, now, out);
+  }
+
   /** The positions of the item's operations that have claims. */
   positions(item: string): number[] {
     return [...(this.#byOperation.get(item)?.keys() ?? [])];
@@ -105,6 +115,7 @@ export class Claims {
 
   /** `from` is the partition that sent the transfer, or undefined for this one. */
   receive(transfer: ClaimTransfer, from: number | undefined, now: Millis, out: Effects): void {
+    if (transfer.cost !== undefined) this.sites.learn(transfer.account, transfer.cost, out);
     if (transfer.do === 'ask' || transfer.do === 'release') return this.holds.receive(transfer, from, now, out);
 
     const { claim: id, account, state } = transfer;
@@ -131,8 +142,9 @@ export class Claims {
   }
 
   #send(to: number | undefined, transfer: ClaimTransfer, now: Millis, out: Effects): void {
-    if (to === undefined) this.receive(transfer, undefined, now, out);
-    else this.#host.partition!.streams.send(to, transfer, out);
+    if (to === undefined) return this.receive(transfer, undefined, now, out);
+    const cost = this.sites.get(transfer.account);
+    this.#host.partition!.streams.send(to, { ...transfer, ...(cost && { cost }) }, out);
   }
 
   #add(claim: Claim): void {

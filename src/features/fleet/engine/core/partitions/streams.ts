@@ -63,8 +63,8 @@ export type PermitTransfer = { readonly is: 'permit'; readonly item: string; rea
   | { readonly do: 'start' | 'release' }
 );
 
-/** Between an operation and the partition that owns an account. See `claims.ts`. */
-export type ClaimTransfer = { readonly is: 'claim'; readonly claim: string; readonly account: string } & (
+/** Between an operation and the partition that owns an account. See `claims.ts`. `cost` is what the sender knows of a call site. */
+export type ClaimTransfer = { readonly is: 'claim'; readonly claim: string; readonly account: string; readonly cost?: Amount } & (
   | { readonly do: 'ask'; readonly demand: Demand }
   | { readonly do: 'answer'; readonly state: 'granted' | 'waiting' | 'due' }
   | { readonly do: 'release' }
