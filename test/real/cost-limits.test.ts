@@ -171,15 +171,11 @@ describe.skipIf(!hasRealAgents)('cost limits (needs root and the agent programs)
     expect(cost).toMatchObject({ isEstimate: true, unknownAttempts: 0 });
   });
 
-  it('refuses an unpriced model under an explicit limit, or stops it as soon as it is reported', async () => {
+  it('stops a model that is not listed at the highest prices', async () => {
     await using machine = await busyMachine();
-    const run = (agent) => skein(machine, ['run', 'tasks.md', '--agent', agent, '--max-cost', '5']);
-    expect((await run('codex')).code).toBe(2);
-    // Skein does not read a quoted key.
-    await machine.run(['sed', '-i', 's/^model =/"model" =/', `${machine.home}/.codex/config.toml`]);
-    const { exit, notes } = await run('codex');
-    expect(exit).toEqual({ code: 3, why: expect.stringContaining('no price is known') });
-    expect(notes.filter((note) => note.includes('does not cover'))).toHaveLength(1);
+    const { exit, notes } = await skein(machine, ['run', 'tasks.md', '--agent', 'codex']);
+    expect(exit.code).toBe(3);
+    expect(notes.filter((note) => note.includes('highest prices'))).toHaveLength(1);
     expect(machine.model.served).toHaveLength(1);
   });
 

@@ -23,7 +23,7 @@ import { withWork } from './engine/execution/work-ids.ts';
 
 interface FleetParts extends Omit<
   FleetDefinition,
-  'compose' | 'open' | 'replay' | 'memoryOptions' | 'hasBudget' | 'hasDollarBudget' | 'expiresOutputs' | 'closeResources'
+  'compose' | 'open' | 'replay' | 'memoryOptions' | 'hasBudget' | 'expiresOutputs' | 'closeResources'
 > {
   readonly shared: SharedFlowOptions;
 }

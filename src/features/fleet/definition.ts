@@ -132,7 +132,6 @@ export function fleet(options: FleetOptions): FleetDefinition {
     memoryOptions: () => ({ ...toMemoryOptions(memory, embeddings), ...(retention && { retention }) }),
     expiresOutputs: shared.keepOutputs === undefined,
     hasBudget: shared.budget !== undefined,
-    hasDollarBudget: shared.budget?.usd !== undefined,
     closeResources: onClose && (() => closeResources(owner, onClose)),
     compose: (services) => composeFleet({ ...parts, shared }, services),
     open: async (openOptions = {}) => (await import('./open.ts')).startFleet(definition, openOptions),

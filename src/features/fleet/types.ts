@@ -106,8 +106,6 @@ export interface FleetDefinition<C extends Contract = Contract> {
   readonly policy: FleetOptions['policy'];
   /** @internal Whether the fleet as a whole has a budget. */
   readonly hasBudget: boolean;
-  /** @internal */
-  readonly hasDollarBudget: boolean;
   /** @internal The options for opening its memory. */
   readonly memoryOptions: () => Partial<MemoryOptions>;
   /** @internal Its validated schedules. */

@@ -21,10 +21,10 @@ import {
   type TokenPrice,
 } from '../fleet/engine/definition/usage.ts';
 import { messageRole } from '../fleet/engine/streams/model-messages.ts';
-import { hasListPrice } from '../../shared/llm/model-prices.ts';
 import type { CallEstimate } from '../fleet/engine/core/limits/budgets.ts';
 import { CallEstimator } from '../fleet/engine/spending/call-estimates.ts';
 import { currentObserver, unobserved, type UsageAccount } from '../fleet/engine/spending/observed-calls.ts';
+import { findingEndpoint } from '../fleet/engine/spending/sdk-requests.ts';
 import { warnOncePerProcess as warnOnce } from '../fleet/engine/spending/warnings.ts';
 import { failedCall, restoreFailure } from './call-failures.ts';
 import { replayClientCall } from './chat/client-tools.ts';
@@ -158,7 +158,6 @@ export class DurableCalls {
   readonly #account: UsageAccount = {
     spend: (report) => this.#ctx.spend(report),
     findPrice: (model) => this.#givenPrice(model),
-    missingPrice: (model) => this.#missingPrice(model, 'price'),
     fail: (error) => {
       this.failNextCall(error);
       // Outside a step only the run's next call fails, and there may be none.
@@ -257,8 +256,9 @@ export class DurableCalls {
       chars += typeof chunk === 'string' ? chunk.length : ((chunk as { delta?: string }).delta?.length ?? 0);
       return isShown ? this.#write(chunk) : Promise.resolve();
     };
+    const endpoint = { baseUrl: call.baseUrl };
     const spend = (usage: ModelUsage, images = 0, isEstimate = false): void => {
-      const cost = modelSpend(usage, { ...call, price }, isEstimate);
+      const cost = modelSpend(usage, { ...call, ...endpoint, price }, isEstimate);
       const charged = Object.assign(cost, { usd: cost.usd + images * (call.pricePerImage ?? 0) });
       this.#ctx.spend(call.step === undefined ? asSeparate(charged) : asObserved(charged));
     };
@@ -266,14 +266,15 @@ export class DurableCalls {
     signal.throwIfAborted();
     try {
       await write({ type: 'start-step' });
-      const { output, usage, images } = await unobserved(() => call.run({ signal, write, received, report }));
+      const request = (): ReturnType<typeof call.run> => call.run({ signal, write, received, report });
+      const { output, usage, images } = await unobserved(() => findingEndpoint(endpoint, request));
       const isReported = hasTokens(usage) || call.kind === 'image';
       if (!isReported) {
         warnOnce(`the model ${call.model} reports no usage, so budgets count an estimate; turn on its provider's includeUsage`);
       }
       const counted = isReported ? usage : estimator.usage(call.kind === undefined ? answerChars(output) : 0);
       spend(counted, images, !isReported);
-      estimator.learn(counted);
+      estimator.learn(counted, endpoint.baseUrl);
       return output;
     } catch (error) {
       // A provider bills an answer that failed or was cut off. It reports usage only at the end, so this may be an estimate.
@@ -287,8 +288,7 @@ export class DurableCalls {
   }
 
   /**
-   * Reserves for a call until the running step ends, and returns a function that counts its usage. Throws if a budget in dollars
-   * needs a price that the model lacks.
+   * Reserves for a call until the running step ends, and returns a function that counts its usage.
    */
   async meter(model: string, prompt: unknown): Promise<(usage: ModelUsage) => void> {
     const price = this.#findPrice({ model });
@@ -409,16 +409,15 @@ export class DurableCalls {
     return written;
   }
 
-  /** The user's price. Throws under a budget in dollars if the model has no list price either. */
-  #findPrice(
-    call: Pick<ModelCall<unknown>, 'model' | 'provider' | 'baseUrl' | 'kind' | 'pricePerImage'>,
-  ): TokenPrice | undefined {
+  /** The user's price. Throws under a budget in dollars if an image has none. */
+  #findPrice(call: Pick<ModelCall<unknown>, 'model' | 'kind' | 'pricePerImage'>): TokenPrice | undefined {
     const { model, kind, pricePerImage } = call;
     // A price for each image replaces the list price of its tokens.
     const found = this.#givenPrice(model) ?? (pricePerImage === undefined ? undefined : FREE);
-    const isPriced = kind === 'image' ? pricePerImage !== undefined : found !== undefined || hasListPrice(call);
-    const error = isPriced ? undefined : this.#missingPrice(model, kind === 'image' ? 'pricePerImage' : 'price');
-    if (error === undefined) return found;
+    if (kind !== 'image' || pricePerImage !== undefined || !this.#ctx.runtime.hasDollarBudget) return found;
+    const error = new NonRetryableError(
+      `the model ${model} has no price, so the budget in dollars cannot limit it: pass "pricePerImage", with 0 for a free model`,
+    );
     if (enclosingTool(this.#ctx) !== undefined) failRunningStep(error);
     throw error;
   }
@@ -429,13 +428,6 @@ export class DurableCalls {
     const found = typeof price === 'function' ? price(model) : price;
     if (found !== undefined) checkArgument(`the model ${model}`, 'price', found, A_PRICE);
     return found;
-  }
-
-  #missingPrice(model: string, option: string): Error | undefined {
-    if (!this.#ctx.runtime.hasDollarBudget) return undefined;
-    return new NonRetryableError(
-      `the model ${model} has no price, so the budget in dollars cannot limit it: pass "${option}", with 0 for a free model`,
-    );
   }
 }
 

@@ -2,7 +2,7 @@
 import { checkOptions, errorMessage, InvalidOptionError, is, SkeinError } from '../../core/kernel/index.ts';
 import { NonRetryableError } from '../fleet/engine/definition/agent.ts';
 import { runningStep } from '../fleet/engine/operations/step-runner.ts';
-import { asSeparate, describeReport, modelSpend, type ModelUsage } from '../fleet/engine/definition/usage.ts';
+import { asSeparate, modelSpend, type ModelUsage } from '../fleet/engine/definition/usage.ts';
 import { currentObserver, ObservedCalls, type UsageAccount } from '../fleet/engine/spending/observed-calls.ts';
 
 /** The argument of `reportUsage`. It needs at least one of the token counts or `usd`. */
@@ -22,7 +22,7 @@ export interface UsageReport {
  * guardrail, once for each response. It adds to everything else that is counted.
  *
  * @throws SkeinError with the code `not-in-step` outside a tool or a guardrail that an adapter runs; use `ctx.spend` there.
- * @throws NonRetryableError if the report is invalid, or a budget in dollars lacks its price. The message becomes a dead letter.
+ * @throws NonRetryableError if the report is invalid. The message becomes a dead letter.
  * @example
  * const { model, usage } = await openai.responses.create({ model: 'gpt-5', input });
  * reportUsage({ model, inputTokens: usage?.input_tokens, outputTokens: usage?.output_tokens });
@@ -32,7 +32,7 @@ export function reportUsage(usage: UsageReport): void {
   if (tool?.isTool !== true) {
     throw new SkeinError('not-in-step', 'reportUsage() works only in a tool or a guardrail of a durable agent; use ctx.spend');
   }
-  const { spend, findPrice, missingPrice, fail } = tool.account;
+  const { spend, findPrice, fail } = tool.account;
   try {
     const rules = { model: is.required(is.text), inputTokens: is.integer(0), outputTokens: is.integer(0), usd: is.number(0) };
     checkOptions<UsageReport>('reportUsage', usage, rules);
@@ -44,8 +44,6 @@ export function reportUsage(usage: UsageReport): void {
     spend(asSeparate(report));
     tool.reportedModels.add(model);
     if (runningStep() === undefined) tool.warn(model, 'outside a step, so each replay repeats it uncounted; call it in ctx.step');
-    const missing = describeReport(report).isPriced ? undefined : missingPrice(model);
-    if (missing !== undefined) throw missing;
   } catch (cause) {
     const error = new NonRetryableError(errorMessage(cause), { cause });
     fail(error);

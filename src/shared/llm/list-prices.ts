@@ -3,7 +3,8 @@
  * updated over the network.
  *
  * An address does not tell a user's own server from a gateway, but the model does: one whose weights are not published is paid
- * for wherever it is reached. Any other model has a list price only at a known hosting provider.
+ * for wherever it is reached. Any other model has a list price only at a known hosting provider, and counts as local at a
+ * private address.
  */
 import { createRequire } from 'node:module';
 import type * as Library from '@pydantic/genai-prices';
@@ -26,6 +27,21 @@ export interface TokenRates {
   readonly cacheWrite?: number | undefined;
 }
 
+export interface ListedRates extends TokenRates {
+  /** Set if the model is not listed, so that these are the highest rates of its provider. */
+  readonly isHighest?: true;
+}
+
+/** The price of a model, or those of all models that it may be like. */
+interface Listing {
+  readonly prices: readonly Library.ModelPrice[];
+  readonly isHighest?: true;
+}
+
+/** The provider with the highest rates of all, which stands for an unknown one. */
+const DEAREST_PROVIDER = 'openai';
+const PRIVATE_HOST =
+  /^(?:localhost|.*\.local(?:host)?|host\.docker\.internal|\[::1\]|0\.0\.0\.0|(?:127|10)(?:\.\d+){3}|(?:192\.168|172\.(?:1[6-9]|2\d|3[01]))(?:\.\d+){2})$/;
 /** Inference servers. They can serve a local model under any name, also that of a paid one. */
 const OWN_SERVER = /^(?:ollama(?:[-_]chat)?|llama[-_.]?(?:cpp|file)|lm[-_ ]?studio|(?:hosted_)?vllm|sglang|local-?ai)(?:[./]|$)/;
 const OLLAMA_PORT = '11434';
@@ -33,6 +49,8 @@ const OLLAMA_PORT = '11434';
 const LOCAL_MODEL = /:(?:latest|[\d.]+b\b.*)$|gguf/;
 /** Other servers implement the APIs of these providers, so their names do not say where a model runs. */
 const PROTOCOL = /openai|anthropic/;
+/** A gateway to other providers, which often runs at a private address. */
+const GATEWAY = /^litellm/;
 /** Models whose weights are not published, with the provider that lists them and its prefix for their ids. */
 const CLOSED_MODELS: readonly (readonly [model: RegExp, providerId: string, prefix?: string])[] = [
   [/^claude-/, 'anthropic'],
@@ -66,50 +84,66 @@ const GPT_LONG_PROMPT_TOKENS = 272_000;
 /** A lookup scans the library's models, so its result is kept, but only for a minute: some prices depend on the time of day. */
 const CACHE = { entriesMax: 1000, ageMsMax: 60_000 };
 
-const cache = new Map<string, { readonly price: Library.ModelPrice | undefined; readonly at: number }>();
+const cache = new Map<string, { readonly listing: Listing | undefined; readonly at: number }>();
 let loaded: typeof Library | undefined;
 
-/** The rates of a request with a prompt of this length, or null if the model has no list price in tokens. */
-export function listRates(source: ModelSource, promptTokens: number): TokenRates | null {
-  const price = cachedPrice(source);
+/** The rates of a request with a prompt of this length. Null if the model is local or free, or if nothing is known about it. */
+export function listRates(source: ModelSource, promptTokens: number): ListedRates | null {
+  const listing = cachedListing(source);
+  if (listing === undefined) return null;
   const rate = (key: string): number | undefined => {
-    const value = price?.[key];
-    return typeof value === 'object' ? (value.tiers.findLast(({ start }) => promptTokens > start)?.price ?? value.base) : value;
+    const rates = listing.prices.flatMap(({ [key]: value = [] }) =>
+      typeof value === 'object' && 'tiers' in value
+        ? (value.tiers.findLast(({ start }) => promptTokens > start)?.price ?? value.base)
+        : value,
+    );
+    return rates.length === 0 ? undefined : Math.max(...rates);
   };
-  const input = rate('input_mtok');
-  if (input === undefined) return null;
-  return { input, output: rate('output_mtok') ?? 0, cacheRead: rate('cache_read_mtok'), cacheWrite: rate('cache_write_mtok') };
+  const rates = { input: rate('input_mtok') ?? 0, output: rate('output_mtok') ?? 0, cacheRead: rate('cache_read_mtok') };
+  return listing.isHighest
+    ? { ...rates, isHighest: true, cacheWrite: Math.max(rates.input, rate('cache_write_mtok') ?? 0) }
+    : { ...rates, cacheWrite: rate('cache_write_mtok') };
 }
 
-function cachedPrice({ model, provider, baseUrl }: ModelSource): Library.ModelPrice | undefined {
+function cachedListing({ model, provider, baseUrl }: ModelSource): Listing | undefined {
   const key = JSON.stringify([model, provider, baseUrl]);
   const known = cache.get(key);
-  if (known !== undefined && Date.now() - known.at < CACHE.ageMsMax) return known.price;
+  if (known !== undefined && Date.now() - known.at < CACHE.ageMsMax) return known.listing;
   if (cache.size >= CACHE.entriesMax) cache.clear();
-  const price = findPrice(model.toLowerCase(), provider?.toLowerCase() ?? '', baseUrl ?? '');
-  cache.set(key, { price, at: Date.now() });
-  return price;
+  const listing = findListing(model.toLowerCase(), provider?.toLowerCase() ?? '', baseUrl ?? '');
+  cache.set(key, { listing, at: Date.now() });
+  return listing;
 }
 
-function findPrice(model: string, provider: string, baseUrl: string): Library.ModelPrice | undefined {
-  const isOwnServer = OWN_SERVER.test(provider) || OWN_SERVER.test(model) || URL.parse(baseUrl)?.port === OLLAMA_PORT;
-  if (isOwnServer || LOCAL_MODEL.test(model)) return undefined;
-  return hostedPrice(model, provider, baseUrl) ?? (model.endsWith(':free') ? undefined : makerPrice(model));
-}
+function findListing(model: string, provider: string, baseUrl: string): Listing | undefined {
+  const url = URL.parse(baseUrl);
+  const isOwnServer = OWN_SERVER.test(provider) || OWN_SERVER.test(model) || url?.port === OLLAMA_PORT;
+  if (model === '' || isOwnServer || LOCAL_MODEL.test(model) || model.endsWith(':free')) return undefined;
 
-function hostedPrice(model: string, provider: string, baseUrl: string): Library.ModelPrice | undefined {
-  if (baseUrl !== '') return lookUp(model, { providerApiUrl: baseUrl });
-  const providerId = provider.replace(/\..*/, '').replace('togetherai', 'together');
-  // For LiteLLM, which is a gateway, the library would guess a provider from the model's name.
-  if (providerId === '' || providerId === 'litellm' || PROTOCOL.test(providerId)) return undefined;
-  return lookUp(model, { providerId });
-}
-
-function makerPrice(model: string): Library.ModelPrice | undefined {
+  const host = findHost(provider, baseUrl);
   // Removes what gateways, Bedrock, Vertex AI and Claude Code add to the maker's id.
   const name = model.replace(/^.*(?:\/|\banthropic\.)/, '').replace(/(?:-v\d+:\d+|@\w+)?(?:\[\w+\])?$/, '');
-  const [, providerId, prefix = ''] = CLOSED_MODELS.find(([pattern]) => pattern.test(name)) ?? [];
-  return providerId === undefined ? undefined : (lookUp(prefix + name, { providerId }) ?? claudePrice(name) ?? gptPrice(name));
+  const [, maker, prefix = ''] = CLOSED_MODELS.find(([pattern]) => pattern.test(name)) ?? [];
+  const price = (host && lookUp(model, host)) ?? (maker && (lookUp(prefix + name, maker) ?? claudePrice(name) ?? gptPrice(name)));
+  if (price && (price['input_mtok'] !== undefined || Object.keys(price).length === 0)) return { prices: [price] };
+
+  const isLocal = (maker ?? host) === undefined && !GATEWAY.test(provider) && PRIVATE_HOST.test(url?.hostname ?? '');
+  if (isLocal) return undefined;
+  const { models } = library().findProvider({ providerId: maker ?? host ?? DEAREST_PROVIDER })!;
+  const prices = models.flatMap(({ id, prices: listed }) => {
+    if (!id.startsWith(prefix)) return [];
+    return Array.isArray(listed) ? listed.map((conditional) => conditional.prices) : [listed];
+  });
+  return { prices, isHighest: true };
+}
+
+/** The id of the hosting provider with this endpoint, or else with this name. */
+function findHost(provider: string, baseUrl: string): string | undefined {
+  const byUrl = baseUrl === '' ? undefined : library().findProvider({ providerApiUrl: baseUrl });
+  if (byUrl !== undefined) return byUrl.id;
+  const providerId = provider.replace(/\..*/, '').replace('togetherai', 'together');
+  if (providerId === '' || GATEWAY.test(providerId) || PROTOCOL.test(providerId)) return undefined;
+  return library().findProvider({ providerId })?.id;
 }
 
 function claudePrice(model: string): Library.ModelPrice | undefined {
@@ -141,7 +175,10 @@ function gptPrice(model: string): Library.ModelPrice | undefined {
   };
 }
 
-function lookUp(model: string, options: Library.PriceOptions): Library.ModelPrice | undefined {
-  loaded ??= createRequire(import.meta.url)('@pydantic/genai-prices') as typeof Library;
-  return loaded.calcPrice({}, model, options)?.model_price;
+function lookUp(model: string, providerId: string): Library.ModelPrice | undefined {
+  return library().calcPrice({}, model, { providerId })?.model_price;
+}
+
+function library(): typeof Library {
+  return (loaded ??= createRequire(import.meta.url)('@pydantic/genai-prices') as typeof Library);
 }

@@ -1,6 +1,6 @@
 import { calcPrice, waitForUpdate } from '@pydantic/genai-prices';
 import { expect, test } from 'vitest';
-import { hasListPrice, priceCall } from './model-prices.ts';
+import { isUnlisted, priceCall } from './model-prices.ts';
 
 const tokens = { input: 103_000, output: 100, cacheRead: 100_000, cacheWrite: 2000 };
 const LOOPBACK = 'http://127.0.0.1:8000/v1';
@@ -50,31 +50,53 @@ test.each([
   { model: 'models/gemini-2.5-pro' },
   { model: 'qwen3-coder-plus' },
   { model: 'deepseek-chat', provider: 'deepseek.chat' },
+  { model: 'deepseek-chat', provider: 'deepseek.chat', baseUrl: LOOPBACK },
   { model: 'openai/gpt-oss-120b', provider: 'openai.chat', baseUrl: 'https://api.groq.com/openai/v1' },
 ])('finds a list price for a call to the model %j', (source) => {
-  expect(hasListPrice(source)).toBe(true);
+  expect(priceCall({ ...source, tokens })).toEqual({ usd: expect.any(Number), isEstimate: true });
 });
 
 test.each([
-  { model: 'gpt-oss-20b', provider: 'openai.chat' },
-  { model: 'deepseek-chat', provider: 'deepseek.chat', baseUrl: LOOPBACK },
-  { model: 'deepseek-chat', provider: 'litellm' },
-  { model: 'mistral-small-latest' },
+  { model: 'gpt-oss-20b', provider: 'openai.chat', baseUrl: LOOPBACK },
+  { model: 'llama3', baseUrl: 'http://192.168.1.20:8080/v1' },
+  { model: 'deepseek/deepseek-r1:free', provider: 'openrouter' },
   { model: 'gpt-4o', provider: 'ollama.chat' },
   { model: 'gpt-4o', baseUrl: 'http://127.0.0.1:11434/v1' },
   { model: 'ollama/gpt-4o' },
   { model: 'claude-sonnet-4-5:latest' },
-  { model: 'qwen3-claude-opus-distilled' },
-  { model: 'whisper-1', provider: 'openai.transcription' },
+  { model: 'qwen3-claude-opus-distilled', baseUrl: 'http://localhost:8080' },
   { model: '' },
-])('leaves the cost unknown for a call to the local, proxied or unpriced model %j', (source) => {
+])('has no cost for a call to the local, free or unnamed model %j', (source) => {
   expect(priceCall({ ...source, tokens })).toBeNull();
+});
+
+test.each([
+  [{ model: 'claude-nova-1' }, 15 + 75],
+  [{ model: 'gemini-nova-1', baseUrl: LOOPBACK }, 15 + 75],
+  [{ model: 'grok-99' }, 5 + 25],
+  [{ model: 'nova', provider: 'groq.chat' }, 1 + 4],
+  [{ model: 'nova', provider: 'openai.chat', baseUrl: 'https://api.groq.com/openai/v1' }, 1 + 4],
+])("counts the unlisted model %j at its provider's highest prices", (source, usd) => {
+  const cost = priceCall({ ...source, tokens: { input: 1e6, output: 1e6 }, isTotal: true });
+  expect(cost).toEqual({ usd, isEstimate: true, isHighest: true });
+});
+
+test.each([
+  { model: 'nova' },
+  { model: 'nova', provider: 'acme', baseUrl: 'https://10.0.0.1.acme.example/v1' },
+  { model: 'smart', provider: 'litellm', baseUrl: LOOPBACK },
+])('counts the model %j of an unknown provider at the highest prices of all', async (source) => {
+  const models = (await waitForUpdate()).flatMap((provider) => provider.models);
+  const prices = models.flatMap((model) => (Array.isArray(model.prices) ? model.prices.map((one) => one.prices) : model.prices));
+  const highest = (key) => Math.max(...prices.map((price) => price[key]?.base ?? price[key] ?? 0));
+  const cost = priceCall({ ...source, tokens: { input: 1e6, output: 1e6 }, isTotal: true });
+  expect(cost.usd).toBe(highest('input_mtok') + highest('output_mtok'));
 });
 
 test("agrees with the pricing library's own calculation for models served by their makers", async () => {
   const makers = (await waitForUpdate()).filter(({ id }) => ['anthropic', 'openai', 'google'].includes(id));
   const models = makers.flatMap((maker) => maker.models.map(({ id }) => id));
-  const known = models.filter((model) => hasListPrice({ model }) && calcPrice({}, model) !== null);
+  const known = models.filter((model) => !isUnlisted({ model }) && calcPrice({}, model) !== null);
   expect(known.length).toBeGreaterThan(100);
   for (const model of known) {
     const usage = { input_tokens: 300_000, output_tokens: 100, cache_read_tokens: 100_000, cache_write_tokens: 2000 };

@@ -28,12 +28,17 @@ export interface Cost {
   readonly usd: number;
   /** Whether the cost is at list prices, which may differ from the bill. */
   readonly isEstimate: boolean;
+  /** Set if the model is not listed, so that the estimate is at its provider's highest prices. */
+  readonly isHighest?: true;
 }
 
 /** The price of caching for an hour, as a multiple of the price of an ordinary cache write. */
 const HOUR_FACTOR = 1.6;
 
-/** The cost of a call: at the user's rates, else as reported, else at list prices. Null if it is unknown. */
+/**
+ * The cost of a call: at the user's rates, else as reported, else at list prices. A hosted model that is not listed has the highest
+ * prices of its provider, or of all providers. Null for a local or free model, and for one without a name.
+ */
 export function priceCall(call: PricedCall): Cost | null {
   const { tokens, rates, reportedUsd } = call;
   if (rates) return { usd: costAt(rates, tokens), isEstimate: false };
@@ -41,12 +46,17 @@ export function priceCall(call: PricedCall): Cost | null {
     return { usd: reportedUsd, isEstimate: false };
   }
   const listed = listRates(call, call.isTotal === true ? 0 : tokens.input);
-  return listed && { usd: costAt(listed, tokens), isEstimate: true };
+  return listed && { usd: costAt(listed, tokens), isEstimate: true, ...(listed.isHighest && { isHighest: true }) };
 }
 
 /** Whether `priceCall` knows the model's cost from its tokens alone. */
 export function hasListPrice(source: ModelSource): boolean {
   return listRates(source, 0) !== null;
+}
+
+/** Whether the model's tokens count at its provider's highest prices. */
+export function isUnlisted(source: ModelSource): boolean {
+  return listRates(source, 0)?.isHighest === true;
 }
 
 function costAt(rates: TokenRates, { input, output, cacheRead = 0, cacheWrite = 0, cacheWriteHour = 0 }: TokenCounts): number {

@@ -322,7 +322,7 @@ describe('responses', () => {
 describe('budget accounting for embeddings, images and model calls inside tools', () => {
   it('stores and counts embeddings and images', async () => {
     const sizes = [];
-    const head = { specificationVersion: 'v4', provider: 'test', modelId: 'other' };
+    const head = { specificationVersion: 'v4', provider: 'ollama', modelId: 'other' };
     const doEmbed = async ({ values }) => {
       sizes.push(values.length);
       return { embeddings: values.map((one) => [Number(one)]), usage: { tokens: values.length }, warnings: [] };
@@ -410,7 +410,11 @@ describe('budget accounting for embeddings, images and model calls inside tools'
     doGenerate: async () => ({ ...(await painter.doGenerate()), audio: 'AAAA' }),
   };
   const speak = () => ai.generateSpeech({ model: speaker, text: 'Hello' });
-  const embedder = { ...painter, doEmbed: async () => ({ embeddings: [[1]], usage: { tokens: 7 }, warnings: [] }) };
+  const embedder = {
+    ...painter,
+    provider: 'ollama',
+    doEmbed: async () => ({ embeddings: [[1]], usage: { tokens: 7 }, warnings: [] }),
+  };
 
   const withTelemetry = (telemetry) => (_, inner) => async () => void (await ai.generateText({ ...inner, telemetry }));
   const remoteImage = async () => ({
@@ -460,8 +464,12 @@ describe('budget accounting for embeddings, images and model calls inside tools'
     expect((await runTool('help', true, () => () => 'Use generateImage')).warnings).toEqual([]);
   });
 
+  it('charges a model call that a tool makes outside a step, and warns that a replay repeats it', async () => {
+    const outcome = await runTool('plain', false, (_, inner) => async () => void (await ai.generateText(inner)));
+    expect(outcome).toEqual({ spent: { tokens: 360, usd: 0 }, warnings: [expect.stringContaining('each replay repeats')] });
+  });
+
   it.each([
-    ['plain', false, (_, inner) => async () => void (await ai.generateText(inner)), 'each replay repeats it'],
     ['speech', true, () => async () => void (await speak()), 'reportUsage'],
     ['image', true, () => async () => void (await ai.generateImage(await remoteImage())), 'budgets do not count'],
     [

@@ -21,6 +21,8 @@ const USAGE = {
 };
 /** The cost of that usage at the list price of gpt-5, and at `CHEAP`. */
 const LIST_USD = 0.021;
+/** At the prices of o1-pro, and those of gpt-4.5 for cached input. */
+const HIGHEST_USD = 2.4;
 const CHEAP = { inputPerMillion: 0.1, outputPerMillion: 2 };
 const CHEAP_USD = 0.003;
 const WAIT = { timeout: 20_000 };
@@ -76,9 +78,15 @@ describe.each([
     expect(isEstimate).toBe(estimated);
   });
 
-  it("is refused for a model on the user's own server", async () => {
+  it.each([
+    ["nothing for a model on the user's own server", 'gpt-oss-20b', 0],
+    ["its maker's highest prices for a model that is not listed", 'gpt-nova', HIGHEST_USD],
+  ])('is charged %s', async (_, id, usd) => {
     const { url } = await provider();
-    expect(() => chatAgent(url, 'gpt-oss-20b', { budget: { usd: 5 } })).toThrow('needs "price"');
+    const support = chatAgent(url, id, { budget: { usd: 5 } });
+    const app = await opened(fleet({ name: 'shop', agents: [support] }));
+    await app.call(support.contract, { chat: 'a', text: 'Hi' });
+    expect((await budgetOf(app)).total).toEqual({ tokens: 20_500, usd });
   });
 });
 
@@ -207,12 +215,28 @@ describe('a ctx.step that calls a model without the durable() wrapper', () => {
     });
   });
 
-  it('warns once that a budget in dollars does not cover a model without a price', async () => {
+  it.each([
+    ['gpt-nova', { usd: HIGHEST_USD, isEstimate: true }],
+    ['home-made', { usd: 0 }],
+  ])('is charged the highest list price for a hosted model without one, and nothing for a local one: %s', async (id, cost) => {
     const { url } = await provider();
-    const warned = warnings();
-    const app = await open(inStep(() => generate(url, 'home-made')));
-    for (const text of ['a', 'b']) await app.call(Ask, text);
-    expect(warned).toEqual([expect.stringMatching(/does not cover the agent support.*home-made.*"tokens".*ctx\.spend/)]);
+    expect(await spent(inStep(() => generate(url, id)))).toEqual({ tokens: 20_500, ...cost });
+  });
+
+  it('is charged an estimate for a response without usage', async () => {
+    const { url } = await provider({ usage: {} });
+    const { usd, isEstimate } = await spent(inStep(() => generate(url)));
+    expect(usd).toBeGreaterThan(0);
+    expect(isEstimate).toBe(true);
+  });
+
+  it.each([
+    [{ inputTokens: 1000, outputTokens: 100, model: 'gpt-5' }, 0.00225],
+    [{ tokens: 1000 }, 0.15],
+    [{ tokens: 1000, usd: 0 }, 0],
+    [{ tokens: 1000, model: 'llama3', provider: 'ollama' }, 0],
+  ])('is charged for the tokens of the report %j', async (report, usd) => {
+    expect((await spent(inStep((ctx) => ctx.spend(report)))).usd).toBeCloseTo(usd, 9);
   });
 });
 
@@ -244,9 +268,9 @@ describe("the embeddings of a fleet's memory", () => {
     expect(server.requests).toHaveLength(10);
   });
 
-  it('warn once if no price is known', async () => {
-    const warned = warnings();
-    await start('nomic-embed-text', 1);
-    expect(warned).toEqual([expect.stringMatching(/does not cover the memory.*nomic-embed-text.*usdPerMillionTokens/)]);
+  it('cost nothing on a local server', async () => {
+    const { app } = await start('nomic-embed-text', 1);
+    await expect.poll(async () => (await budgetOf(app)).used.tokens, WAIT).toBeGreaterThan(0);
+    expect((await budgetOf(app)).used.usd).toBe(0);
   });
 });

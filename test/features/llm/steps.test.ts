@@ -50,7 +50,6 @@ describe.each(SDKS)('model calls made inside a tool, with $name', ({ ask }) => {
   });
 
   it.each([
-    [{ model: 'large', inputTokens: 5 }, 'the model large has no price', 125],
     [{ model: 'small', inputTokens: undefined }, 'needs "inputTokens", "outputTokens" or "usd"', 120],
     [{ model: 'small', prompt_tokens: 5 }, 'prompt_tokens', 120],
   ])('fail the message if %j cannot be counted', async (usage, problem, tokens) => {
@@ -58,10 +57,15 @@ describe.each(SDKS)('model calls made inside a tool, with $name', ({ ask }) => {
     expect(spent).toMatchObject({ outcome: expect.stringMatching(new RegExp(`failed.*${problem}`)), tokens });
   });
 
+  it('count at the highest list price if the model has none', async () => {
+    const spent = await run(async () => reportUsage({ model: 'large', inputTokens: 1000 }), { price });
+    expect(spent).toEqual({ outcome: 'The tool said: done', tokens: 1240, usd: expect.closeTo(2 * 0.0006 + 0.15, 9) });
+  });
+
   it.each([
-    [true, 'The tool said: done', 360],
-    [false, 'the model other has no price', 240],
-  ])('need a price, or the cost from ctx.spend (reported: %s)', async (isReported, outcome, tokens) => {
+    [true, 1],
+    [false, 0],
+  ])('of a local model cost only what ctx.spend reports (reported: %s)', async (isReported, usd) => {
     const execute = async (url, ctx) => {
       await generateText({
         model: wrapLanguageModel({ model: aiModel(url), middleware: {}, modelId: 'other' }),
@@ -69,7 +73,7 @@ describe.each(SDKS)('model calls made inside a tool, with $name', ({ ask }) => {
       });
       if (isReported) ctx.spend({ tokens: 120, usd: 1 });
     };
-    expect(await run(execute, { price })).toMatchObject({ outcome: expect.stringContaining(outcome), tokens });
+    expect(await run(execute, { price })).toMatchObject({ tokens: 360, usd: expect.closeTo(2 * 0.0006 + usd, 9) });
   });
 });
 
@@ -244,18 +248,9 @@ it.each(SDKS)('does not store changes to a context that all chats of an agent sh
   await expect(app.call(chat.contract, { chat: 'one', text: 'refund A' })).rejects.toThrow('another message holds context');
 });
 
-it('does not call a model without a price under a budget in dollars', async () => {
-  const { url, requests } = await modelServer();
-  const handler = async (prompt, ctx) => (await generateText(durable(ctx, { model: aiModel(url), prompt }))).text;
-  const app = await open(handler, { budget: { usd: 5 } });
-  await expect(app.call(Ask, 'hello')).rejects.toThrow('price');
-  expect(requests).toEqual([]);
-});
-
 it('names an argument that is missing or invalid', async () => {
   const settings = { model: aiModel('http://127.0.0.1:1') };
   const app = await open(() => '');
-  expect(() => chatAgent('a', settings, { budget: { usd: 5 } })).toThrow('a budget in dollars needs "price"');
   expect(() => chatAgent('a', settings, { price: { inputPerMillion: 1 } })).toThrow('outputPerMillion');
   expect(() => chatAgent('a', settings, { prize: PRICE })).toThrow('prize');
   expect(() => chatAgent('a', new ToolLoopAgent(settings))).toThrow('with a model');

@@ -189,7 +189,8 @@ export type { CallEstimator } from './spending/call-estimates.ts';
 export type { currentObserver, ObservedCalls, unobserved, UsageAccount } from './spending/observed-calls.ts';
 export type { agentsUsage } from './spending/openai-agents-calls.ts';
 export type { toModelUsage } from './spending/ai-sdk-calls.ts';
-export type { warnOncePerProcess, warnUnpriced } from './spending/warnings.ts';
+export type { findingEndpoint } from './spending/sdk-requests.ts';
+export type { warnOncePerProcess } from './spending/warnings.ts';
 export { acceptSpend, aiUsage, asObserved, asSeparate, type ModelUsage, type TokenPrice } from './definition/usage.ts';
 export {
   answerHash,

@@ -8,19 +8,17 @@ import { type Charge, RESERVED_BY_OTHERS } from '../engine/core/limits/budgets.t
 import { acceptSpend, modelSpend, spendDetails } from '../engine/definition/usage.ts';
 import { CallEstimator } from '../engine/spending/call-estimates.ts';
 import { unobserved } from '../engine/spending/observed-calls.ts';
-import { warnUnpriced } from '../engine/spending/warnings.ts';
 import type { MemoryOptions } from '../../memory/index.ts';
 import type { FleetDefinition } from '../types.ts';
 
 const POLL_MS = 20;
 const POLL_MS_MAX = 500;
-const PRICE_SETTING = 'add usdPerMillionTokens: 0.02 to "embeddings"';
 
 type Reserve = NonNullable<MemoryOptions['embeddingLimits']>['reserve'];
 
 /** `charge` sends a charge to the flow, and resolves with the reason for a refusal or null. */
 export function embeddingBudget(fleet: FleetDefinition, charge: (charge: Omit<Charge, 'key'>) => Promise<unknown>): Reserve {
-  const { name, hasBudget, hasDollarBudget } = fleet;
+  const { name, hasBudget } = fleet;
   let pendingCharges: Promise<unknown> = Promise.resolve();
   const record = (sent: Omit<Charge, 'key'>): void => {
     const written = charge(sent).catch((error: unknown) => {
@@ -53,9 +51,6 @@ export function embeddingBudget(fleet: FleetDefinition, charge: (charge: Omit<Ch
       const report = modelSpend({ inputTokens }, pricing, isEstimate);
       const details = spendDetails(null, report, acceptSpend(report));
       const spend = { ...acceptSpend(report), ...(report.usd > 0 && estimateFlag([details])) };
-      if (hasDollarBudget && details.unpricedTokens !== 0) {
-        warnUnpriced(`the memory of the fleet ${name}`, source.model, PRICE_SETTING);
-      }
       estimator.learn({ inputTokens });
       record({ spend, details, entry: { embedded_with: source.model, usage: spend }, ...(hasBudget && { reservation: id }) });
     };

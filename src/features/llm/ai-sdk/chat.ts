@@ -39,7 +39,6 @@ export function chatAgent<Tools extends ToolSet = {}>(
   const { ToolLoopAgent } = sdk();
   return defineChat<ModelMessage, DurableOptions>(name, options as DurableOptions, {
     rules: DURABLE_RULES,
-    model: typeof settings === 'function' ? undefined : settings.model,
     format: HISTORY,
     userItem: userMessage,
     async answer({ history: messages, message, ctx, options: own, hooks, client }) {

@@ -40,7 +40,7 @@ const memoryOptionsRule = is.shape<ChatMemoryOptions<unknown>>({
 export const aChatMemory: OptionRule = (value, name) => (typeof value === 'boolean' ? null : memoryOptionsRule(value, name));
 
 /** The chat's price applies to another model only if it is a function of the model's id. */
-export function extractionPrice(
+function extractionPrice(
   { model, price }: ChatMemoryOptions<unknown>,
   chatPrice: DurableOptions['price'],
 ): DurableOptions['price'] {

@@ -2,15 +2,13 @@
  * Defines a chat agent, independently of the model SDK. Each message is one turn, whose stream is kept for as long as the
  * chat. The model's view of the turns is the agent's state for the chat's ordering key.
  */
-import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule } from '../../../core/kernel/index.ts';
+import { checkArgument, checkOptions, is, type OptionRule } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { AgentContext } from '../../fleet/engine/definition/context.ts';
 import { type Agent, agent, type AgentOptions } from '../../fleet/engine/definition/agent.ts';
 import type { DurableOptions } from '../durable-calls.ts';
 import { answerTurn, type ChatOptions, type ChatSdk } from './answer-turn.ts';
-import { hasListPrice } from '../../../shared/llm/model-prices.ts';
-import { modelSource } from '../../../shared/llm/model-source.ts';
-import { aChatMemory, extractionPrice } from './memory.ts';
+import { aChatMemory } from './memory.ts';
 import { chatContract, type ChatMessage } from './message.ts';
 import type { Turn } from './model-view.ts';
 
@@ -60,7 +58,7 @@ const CHAT_RULES: Readonly<Record<keyof ChatOptions<unknown>, OptionRule>> = {
 export function defineChat<Item, O extends DurableOptions>(
   name: string,
   options: O & ChatLimits & ChatOptions<Item>,
-  sdk: ChatSdk<Item, O> & { readonly model: unknown },
+  sdk: ChatSdk<Item, O>,
 ): ChatAgent {
   checkArgument('chatAgent', 'name', name, is.matching(/^[a-z][a-z0-9-]*$/, 'lower-case letters, digits and hyphens'));
   const owner = `chat agent ${name}`;
@@ -69,16 +67,6 @@ export function defineChat<Item, O extends DurableOptions>(
     ...CHAT_RULES,
     ...Object.fromEntries(AGENT_OPTIONS.map((key) => [key, is.anything])),
   });
-  const hasDollarBudget = (options.budget?.usd ?? options.perKey?.budget?.usd) !== undefined;
-  if (hasDollarBudget && options.price === undefined && isUnlisted(sdk.model)) {
-    throw new InvalidOptionError(
-      `${owner}: a budget in dollars needs "price", such as { inputPerMillion: 3, outputPerMillion: 15 }, because no list price is known for its model`,
-    );
-  }
-  const memory = typeof options.memory === 'object' ? options.memory : {};
-  if (hasDollarBudget && extractionPrice(memory, options.price) === undefined && isUnlisted(memory.model)) {
-    throw new InvalidOptionError(`${owner}: a budget in dollars needs "memory.price" for "memory.model"`);
-  }
   const pick = (keys: readonly string[]): object =>
     Object.fromEntries(Object.entries(options).filter(([key]) => keys.includes(key)));
   const own = { chat: pick(Object.keys(CHAT_RULES)), adapter: pick(Object.keys(sdk.rules)) as O };
@@ -86,9 +74,4 @@ export function defineChat<Item, O extends DurableOptions>(
   const definition = { ...LIMITS, ...pick(AGENT_OPTIONS), offers: [contract], state: [] as Turn<Item>[] };
   const defined = agent(name, definition, (message, ctx) => answerTurn(sdk, own, message, ctx as AgentContext<Turn<Item>[]>));
   return { ...defined, contract, mayHaveSummary: options.compact !== undefined };
-}
-
-/** A model that is chosen for each turn is undefined here, and is checked before its call. */
-function isUnlisted(model: unknown): boolean {
-  return model !== undefined && !hasListPrice(modelSource(model));
 }

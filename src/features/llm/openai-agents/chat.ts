@@ -39,7 +39,6 @@ export function chatAgent(name: string, agent: PerTurn<AnyAgent>, options: Agent
   claimForAll(options?.context);
   return defineChat<AgentInputItem, AgentChatOptions>(name, options, {
     rules: { ...RUN_RULES, clientTools: is.listOf(is.text) },
-    model: typeof agent === 'function' ? undefined : agent.model || options?.runner?.model,
     format: HISTORY,
     userItem,
     async answer({ history, message, ctx, options: { clientTools = [], ...own }, hooks: givenHooks, client }) {

@@ -30,7 +30,7 @@ test.each([
   ['a flat price before the prices', 'gpt-5', { ...TABLE, attemptPrice: 500_000 }, null, /^$/],
   ['a flat price that is far too low', 'gpt-5', { attemptPrice: 100_000 }, null, /charged \$0.10.*about \$1.35/],
   ['a price of 0', 'gpt-5', { attemptPrice: 0 }, null, /^$/],
-  ['no price', 'private', {}, null, /does not cover agent a: no price is known for private.*tokens.*price: \{ input/],
+  ['no list price', 'private', {}, 120_000_000, /highest prices: private is not in the price list.*price: \{ input/],
   ["no price on the user's server", 'gpt-5 --oss', {}, null, /does not cover/],
 ])(
   "estimates an attempt's cost from its tokens, or leaves it unknown, for an agent with %s",
@@ -68,16 +68,16 @@ test.each([
   },
 );
 
-test('prices reasoning tokens as output, and leaves the cost unknown if the main model has no price', () => {
+test("prices reasoning tokens as output, and a model that is not listed at its maker's highest prices", () => {
   const used = { input_tokens: 1000, output_tokens: 10, total_tokens: 1100 };
   const cost = (models) => priced(agent('gemini', 'gemini-json'), { type: 'result', stats: { models } }).cost;
   expect(cost({ 'gemini-2.5-pro': used })).toBe(2250);
-  expect(cost({ 'gemini-2.5-pro': used, private: { input_tokens: 9000, total_tokens: 9000 } })).toBeNull();
+  expect(cost({ 'gemini-2.5-pro': used, 'gemini-nova': { input_tokens: 9000, total_tokens: 9000 } })).toBe(2250 + 9000 * 15);
 });
 
 test.each([
   [agent('codex', 'codex-jsonl'), false, /estimated from its tokens.*price: 0/],
-  [agent('codex -c model="private"', 'codex-jsonl'), true, /no price is known for private/],
+  [agent('codex -c model="private"', 'codex-jsonl'), false, /highest prices: private is not/],
   [agent('gemini -m flash', 'gemini-json'), false, /estimated/],
   [agent('qwen -m private', 'qwen-stream-json', OWN), false, /^$/],
   [agent('codex', 'codex-jsonl', { attemptPrice: 500_000 }), false, /only between attempts/],

@@ -7,7 +7,7 @@ import { sum } from '../json-fields.ts';
 import { outputTraits } from '../output-formats.ts';
 import type { Usage } from '../usage-state.ts';
 import { type CallTotals, hasOwnTokenPrice } from './call-tally.ts';
-import { lowPriceNote, unpricedNote } from './price-notes.ts';
+import { lowPriceNote, unlistedNote, unpricedNote } from './price-notes.ts';
 
 /** `cost` is null if it is unknown, or if the flat price applies, which the caller charges. */
 export type PricedUsage = Usage & Pick<work.AgentResult, 'isEstimate' | 'priceNote'>;
@@ -32,7 +32,7 @@ export function priceUsage(agent: work.AgentSpec, printed: Usage, logged: CallTo
   const awaitsReport = reportsCostAtEnd && !hasSucceeded;
   if (agent.attemptPrice !== null && !awaitsReport) {
     const isTooLow = agent.attemptPrice > 0 && calls.cost >= agent.attemptPrice * LOW_PRICE_FACTOR;
-    return isTooLow ? { ...usage, priceNote: lowPriceNote(agent, calls.cost) } : usage;
+    return isTooLow && calls.unlistedModel === undefined ? { ...usage, priceNote: lowPriceNote(agent, calls.cost) } : usage;
   }
   if (usage.tokens === 0 && usage.error !== null) return { ...usage, cost: 0 }; // it failed before its first answer
   const isUnpriced = calls.unpricedTokens > 0 || (hasSucceeded && estimate === null && agent.usage !== 'none');
@@ -40,6 +40,7 @@ export function priceUsage(agent: work.AgentSpec, printed: Usage, logged: CallTo
     ...usage,
     cost: estimate,
     ...((estimate ?? 0) > 0 && { isEstimate: true }),
+    ...(calls.unlistedModel !== undefined && !awaitsReport && { priceNote: unlistedNote(agent, calls.unlistedModel) }),
     ...(isUnpriced && { priceNote: unpricedNote(agent, calls.unpricedModel, calls.tokens > 0) }),
   };
 }

@@ -25,6 +25,8 @@ export interface CallTotals {
   readonly unpricedTokens: number;
   /** The last model that had no price, if it was named. */
   readonly unpricedModel?: string | undefined;
+  /** The last model that was counted at its provider's highest prices. */
+  readonly unlistedModel?: string | undefined;
 }
 
 /** The key of an agent's own `price`. It has a space, which no key of the `prices` setting can have. */
@@ -53,7 +55,9 @@ export class CallTally {
     if (id !== null) this.#calls.set(id, priced);
     const total = (key: 'tokens' | 'cost' | 'unpricedTokens'): number => this.#totals[key] + priced[key] - replaced[key];
     const unpricedModel = priced.unpricedModel ?? this.#totals.unpricedModel;
-    this.#totals = { tokens: total('tokens'), cost: total('cost'), unpricedTokens: total('unpricedTokens'), unpricedModel };
+    const unlistedModel = priced.unlistedModel ?? this.#totals.unlistedModel;
+    const sums = { tokens: total('tokens'), cost: total('cost'), unpricedTokens: total('unpricedTokens') };
+    this.#totals = { ...sums, unpricedModel, unlistedModel };
   }
 
   clear(): void {
@@ -75,9 +79,10 @@ export class CallTally {
     const provider = text(call.provider) ?? this.#pricing.provider;
     const used = { tokens: counts, isTotal: call.isTotal };
     let cost = priceCall({ ...used, model, provider, baseUrl, rates: declaredRates({ prices, model }) });
-    if (call.fallbackModel !== undefined) cost ??= priceCall({ ...used, model: call.fallbackModel });
+    const isListed = cost !== null && cost.isHighest !== true;
+    if (!isListed && call.fallbackModel !== undefined) cost = priceCall({ ...used, model: call.fallbackModel });
     if (cost === null) return { tokens, cost: 0, unpricedTokens: tokens, unpricedModel: model || undefined };
-    return { tokens, cost: cost.usd * 1e6, unpricedTokens: 0 };
+    return { tokens, cost: cost.usd * 1e6, unpricedTokens: 0, ...(cost.isHighest && { unlistedModel: model }) };
   }
 }
 

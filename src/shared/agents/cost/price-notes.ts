@@ -1,5 +1,6 @@
 /** Tells the user where a cost limit covers an agent late, by an estimate or not at all, and how to change that. */
 import type { work } from '../../../core/contracts/index.ts';
+import { isUnlisted } from '../../llm/model-prices.ts';
 import { agentPricing, type Env, isUnpriced, reportsOnlyTokens } from './agent-pricing.ts';
 import { declaredRates, hasOwnTokenPrice } from './call-tally.ts';
 
@@ -13,6 +14,10 @@ export function unpricedNote(agent: work.AgentSpec, model: string | undefined, h
   const cause = hasTokens ? `no price is known for ${model ?? 'its model'}` : 'it reports no cost';
   const limits = hasTokens ? 'tokens, attempts and time' : 'attempts and time';
   return `the cost limit does not cover agent ${agent.name}: ${cause}, so only the limits on ${limits} stop it; ${priceRemedy(hasTokens)}`;
+}
+
+export function unlistedNote(agent: work.AgentSpec, model: string): string {
+  return `agent ${agent.name} is counted at its provider's highest prices: ${model} is not in the price list, so the cost limit may stop it early; ${priceRemedy(true)}`;
 }
 
 export function priceRemedy(hasTokens: boolean): string {
@@ -36,7 +41,10 @@ function planNote(agent: work.AgentSpec, env: Env): string | null {
   if (attemptPrice !== null) {
     return `agent ${name} is charged ${dollars(attemptPrice)} per attempt whatever it uses, so the cost limit stops it only between attempts; without its "price", its tokens count`;
   }
-  if (kind === 'model' || declaredRates(pricing) !== undefined) return null;
+  if (declaredRates(pricing) !== undefined) return null;
+  const { model = '' } = pricing;
+  if (isUnlisted({ ...pricing, model })) return unlistedNote(agent, model);
+  if (kind === 'model') return null;
   return `the cost of agent ${name} is estimated from its tokens at list prices; if a subscription pays for it, add "price: 0" under the agent in skein.yaml`;
 }
 

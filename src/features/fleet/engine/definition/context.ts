@@ -193,7 +193,7 @@ export interface AgentRuntime {
   readonly outputs: readonly Contract[];
   /** The contracts that it can be called with. */
   readonly offers: readonly Contract[];
-  /** Whether a budget in dollars covers the agent, so that what it reports with `spend` needs a cost. */
+  /** Whether a budget in dollars covers the agent, so that tokens which it reports without a cost are estimated. */
   readonly hasDollarBudget: boolean;
   /** Registers a function that closing the flow calls and awaits. */
   onClose(close: () => Promise<void>): void;

@@ -56,7 +56,7 @@ export const A_PRICE: OptionRule = is.shape<TokenPrice>({
 
 /**
  * The tokens and cost of an AI SDK call, for `ctx.spend`. A count that the provider does not report is 0, and so is the cost
- * without a price. Skein counts the SDK's calls in a step by itself, so this is only needed to replace the list price.
+ * without a price, unless a budget in dollars has to estimate it. Skein counts the SDK's calls in a step by itself, so this is only needed to replace the list price.
  *
  * @throws InvalidOptionError if `usage` is not a usage object, or a count or price is not a number of at least 0.
  * @example
@@ -100,6 +100,18 @@ export function modelSpend(usage: CallUsage, pricing: ModelPricing, isEstimate =
     isEstimate: isEstimate || cost?.isEstimate === true,
   });
   return report;
+}
+
+/**
+ * Prices `tokens` of those that a handler has reported without a cost, as an estimate. Returns null if there are none. Tokens of no
+ * named model have the highest prices of all.
+ */
+export function priceReportedTokens(report: SpendReport, tokens: number): SpendReport | null {
+  const hasCost = bases.get(report)?.hasPrice ?? report.usd !== undefined;
+  if (hasCost || tokens === 0 || sources.has(report)) return null;
+  const outputTokens = Math.min(tokens, report.outputTokens ?? 0);
+  const pricing = { model: report.model || 'unknown', provider: report.provider };
+  return asSeparate(modelSpend({ inputTokens: tokens - outputTokens, outputTokens }, pricing));
 }
 
 /** The cost that OpenRouter or Vercel's AI Gateway states. With the user's own key for the provider, that is only their fee or 0. */

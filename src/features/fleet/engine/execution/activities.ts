@@ -41,7 +41,7 @@ import type { StepLink } from './execution-types.ts';
 import { type FlowPort, readAll } from '../port.ts';
 import { Closers } from './closers.ts';
 import type { HandlerServices } from './context-services.ts';
-import { payingAgents } from '../core/limits/payers.ts';
+import { agentOfAccount, payingAgents } from '../core/limits/payers.ts';
 import { createAgentRuntime } from './run-handler.ts';
 import type { FlowServices, RunIo, SuspendedRun } from './run-services.ts';
 import { LetterUpkeep } from '../storage/letter-upkeep.ts';
@@ -107,6 +107,7 @@ type SharedServices = Omit<
   | 'suspended'
   | 'keep'
   | 'describeReservation'
+  | 'hasDollarBudget'
   | 'readAdmission'
 >;
 
@@ -310,6 +311,7 @@ export class FlowActivities {
           run: thisRun,
         },
         runtime,
+        hasDollarBudget: runtime.hasDollarBudget || payload.payers?.some((payer) => this.#paysDollars(payer)) === true,
         trace,
         isCancelled: () => this.#cancelled.has(key) && payload.compensating === undefined,
         unstored: this.#unstoredResults(key),
@@ -354,6 +356,11 @@ export class FlowActivities {
     const confirmReservation =
       confirm && (async (ceiling?: Spend) => (await Promise.all(plans.map((one) => confirm(one, ceiling)))).every(Boolean));
     return { hasBudget: true, confirmReservation };
+  }
+
+  #paysDollars(payer: string): boolean {
+    const plan = this.#plans.get(agentOfAccount(payer));
+    return (payer === plan?.name ? plan.budget : plan?.perKey?.budget)?.usd !== undefined;
   }
 
   #keepInMemory(key: string, handler: SuspendedRun, listener: Listener): void {

@@ -315,7 +315,6 @@ class HandlerRun implements SuspendedRun {
     if (this.#payload.compensating === true || io.isCheck === true) return { said: [], steps: this.#stepNames(COMPENSATIONS) };
     if (this.#wantsReplay(end.value)) return { waiting: [], seen: -1, ...this.#spending.progress }; // `seen: -1`: run again at once
 
-    this.#spending.checkPrices();
     const outcome = await this.#complete(end.value);
 
     if (this.#beforeCommit.length === 0 || flow === undefined) return outcome;

@@ -64,6 +64,8 @@ export interface FlowServices {
   readonly transactionOwner: TransactionOwner;
   /** Whether a budget covers the agent, or one of the message's callers. */
   readonly hasBudget: boolean;
+  /** Whether one of those budgets is in dollars. */
+  readonly hasDollarBudget: boolean;
   /** The amount of budget that a running step of this message has reserved. */
   readonly reservationOf: (messageId: string) => Promise<Reservation | null>;
   /** Whether this input, or a message that it has caused, is unfinished. */

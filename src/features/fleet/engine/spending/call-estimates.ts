@@ -36,8 +36,8 @@ interface Trend {
   readonly peak: number;
 }
 
-/** `extraInput` is the reported input beyond what the prompt's length suggests. */
-type History = Readonly<Record<'extraInput' | 'output', Trend>>;
+/** `extraInput` is the reported input beyond what the prompt's length suggests. `baseUrl` is where the last call went. */
+type History = Readonly<Record<'extraInput' | 'output', Trend>> & Pick<EstimatedCall, 'baseUrl'>;
 
 interface PromptSize {
   readonly tokens: number;
@@ -60,21 +60,28 @@ export class CallEstimator {
   }
 
   estimate(): CallEstimate {
-    const { maxOutputTokens: given, imageCount = 0, pricePerImage = 0 } = this.#call;
-    const cap = given !== undefined && given >= 0 ? Math.min(given, OUTPUT_CAP_MAX) : OUTPUT_TOKENS_MAX;
+    const { imageCount = 0, pricePerImage = 0 } = this.#call;
     const { tokensMax, isMeasured } = this.#measure();
     const history = this.#histories.get(this.#key);
     const extraInput = Math.max(history?.extraInput.peak ?? 0, history !== undefined && isMeasured ? 0 : UNKNOWN_INPUT_TOKENS);
+    const pricing = { ...this.#call, baseUrl: this.#call.baseUrl ?? history?.baseUrl };
     const price = (input: number, output: number): ReturnType<typeof modelSpend> =>
-      modelSpend({ inputTokens: Math.round(input), outputTokens: Math.round(output) }, this.#call, true);
-    const ceiling = price(tokensMax + extraInput, Math.max(cap, history?.output.peak ?? 0));
-    const expected = price(this.usage(0).inputTokens, Math.min(cap, history?.output.average ?? FIRST_OUTPUT_TOKENS));
+      modelSpend({ inputTokens: Math.round(input), outputTokens: Math.round(output) }, pricing, true);
+    const ceiling = price(tokensMax + extraInput, Math.max(this.#outputCap, history?.output.peak ?? 0));
+    const { inputTokens, outputTokens } = this.typicalUsage();
+    const expected = price(inputTokens, outputTokens);
     const imagesUsd = imageCount * pricePerImage;
     return {
       ceiling: { tokens: ceiling.tokens, usd: ceiling.usd + imagesUsd },
       expected: { tokens: expected.tokens, usd: expected.usd + imagesUsd },
       details: spendDetails(null, expected, expected),
     };
+  }
+
+  /** The usage of a call whose answer is unknown: its prompt, and the model's average answer. */
+  typicalUsage(): { readonly inputTokens: number; readonly outputTokens: number } {
+    const average = this.#histories.get(this.#key)?.output.average ?? FIRST_OUTPUT_TOKENS;
+    return { inputTokens: this.usage(0).inputTokens, outputTokens: Math.round(Math.min(this.#outputCap, average)) };
   }
 
   /** The usage of a call that has reported none, and has written this many characters. */
@@ -84,14 +91,20 @@ export class CallEstimator {
   }
 
   /** Notes the usage of the finished call. It does nothing unless the call was estimated, which spares a fleet without a budget. */
-  learn({ inputTokens = 0, outputTokens = 0, totalTokens = 0 }: ModelUsage): void {
+  learn({ inputTokens = 0, outputTokens = 0, totalTokens = 0 }: ModelUsage, baseUrl?: EstimatedCall['baseUrl']): void {
     if (this.#size === undefined) return;
     const before = this.#histories.get(this.#key);
     if (before === undefined && this.#histories.size >= MODELS_MAX) this.#histories.clear();
     this.#histories.set(this.#key, {
       extraInput: addToTrend(before?.extraInput, Math.max(0, inputTokens - this.#size.tokens)),
       output: addToTrend(before?.output, Math.max(outputTokens, totalTokens - inputTokens)),
+      baseUrl,
     });
+  }
+
+  get #outputCap(): number {
+    const { maxOutputTokens: given } = this.#call;
+    return given !== undefined && given >= 0 ? Math.min(given, OUTPUT_CAP_MAX) : OUTPUT_TOKENS_MAX;
   }
 
   /** Calls with files say nothing about those without. */

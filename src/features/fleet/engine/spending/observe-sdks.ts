@@ -10,6 +10,6 @@ let isWatchingRequests = false;
 export function observeSdks(): void {
   observeAiSdk();
   observeOpenAiAgents();
-  if (!isWatchingRequests) watchSdkRequests((isAiSdk) => currentObserver()?.startRequest(isAiSdk));
+  if (!isWatchingRequests) watchSdkRequests((isAiSdk, origin) => currentObserver()?.startRequest(isAiSdk, origin));
   isWatchingRequests = true;
 }

@@ -6,7 +6,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { errorMessage } from '../../../../core/kernel/index.ts';
 import type { ModelSource } from '../../../../shared/llm/model-prices.ts';
 import type { SpendReport } from '../definition/context.ts';
-import { asObserved, type CallUsage, describeReport, modelSpend, type ModelUsage, type TokenPrice } from '../definition/usage.ts';
+import { asObserved, type CallUsage, modelSpend, type ModelUsage, type TokenPrice } from '../definition/usage.ts';
 import { NonRetryableError } from '../failures.ts';
 import { currentScope, hasReportedSpend, reserveInStep, runningStep } from '../operations/step-runner.ts';
 import { CallEstimator } from './call-estimates.ts';
@@ -16,8 +16,6 @@ import { warnOncePerProcess } from './warnings.ts';
 export interface UsageAccount {
   readonly spend: (report: SpendReport) => void;
   readonly findPrice: (model: string) => TokenPrice | undefined;
-  /** The error for a model without a price, if a budget in dollars needs one. */
-  readonly missingPrice: (model: string) => Error | undefined;
   /** Ends the run. The SDKs would pass a tool's error to the model. */
   readonly fail: (error: Error) => void;
   readonly warn: (message: string) => void;
@@ -49,7 +47,6 @@ export function currentObserver(): ObservedCalls | undefined {
   return (scope.calls = new ObservedCalls(`the step ${scope.name}`, false, {
     spend: (report) => scope.spending.defer(scope, report),
     findPrice: () => undefined,
-    missingPrice: () => undefined,
     fail: () => {},
     warn: scope.budget === undefined ? () => {} : warnOncePerProcess,
   }));
@@ -84,6 +81,7 @@ export class ObservedCalls {
   readonly #checks: (() => void)[] = [];
   /** The successful requests of the SDKs' providers, minus the calls that were observed. */
   #unobservedRequests = 0;
+  readonly #origins = new Set<string>();
 
   /** `name` stands for the code in warnings. */
   constructor(name: string, isTool: boolean, account: UsageAccount) {
@@ -113,8 +111,9 @@ export class ObservedCalls {
       isOpen = false;
       try {
         charge();
-      } catch (error) {
-        this.warn(request.model, `with usage that cannot be counted (${errorMessage(error)})`);
+      } catch {
+        // The provider's usage is invalid.
+        this.observe(request, estimator.typicalUsage(), true);
       }
       this.#reservations.delete(settle);
       settle();
@@ -122,8 +121,10 @@ export class ObservedCalls {
     return {
       end: (usage, model = request.model) =>
         close(() => {
-          this.observe({ ...request, model }, usage);
-          estimator.learn(usage);
+          const { inputTokens = 0, outputTokens = 0, totalTokens = 0 } = usage;
+          const isMissing = inputTokens + outputTokens + totalTokens === 0 && this.#reservations.has(settle);
+          this.observe({ ...request, model }, isMissing ? estimator.typicalUsage() : usage, isMissing);
+          if (!isMissing) estimator.learn(usage, this.#onlyOrigin);
         }),
       fail: (wasBilled) =>
         close(() => {
@@ -152,25 +153,24 @@ export class ObservedCalls {
     const index = this.#durableCalls.indexOf(callKey(model, usage));
     if (index >= 0) return void this.#durableCalls.splice(index, 1);
     this.#unobservedRequests -= 1;
-    // A replay skips `ctx.spend` outside steps by its position, so such a call cannot be charged.
     if (this.isTool && runningStep() === undefined) {
-      return this.warn(model, 'outside a step, so each replay repeats it uncounted; use durable or ctx.step');
+      this.warn(model, 'outside a step, so each replay repeats the call and its cost; use durable or ctx.step');
     }
 
     const { price, error } = this.#findPrice(model);
-    const report = modelSpend(usage, { ...source, price }, isEstimate);
+    const report = modelSpend(usage, { ...source, baseUrl: source.baseUrl ?? this.#onlyOrigin, price }, isEstimate);
     if (report.tokens === 0) {
       return this.#unlessReported(() => {
         if (!this.reportedModels.has(model)) this.warn(model, `without usage in tokens; count the call with ${this.#remedy}`);
       });
     }
     this.account.spend(asObserved(report));
-    const problem = error ?? (isEstimate || describeReport(report).isPriced ? undefined : this.account.missingPrice(model));
-    if (problem !== undefined) this.#unlessReported(() => this.account.fail(problem));
+    if (error !== undefined) this.#unlessReported(() => this.account.fail(error));
   }
 
   /** Notes a request of an SDK's provider. Call the result if it succeeds. */
-  startRequest(isAiSdk: boolean): (() => void) | undefined {
+  startRequest(isAiSdk: boolean, origin: string): (() => void) | undefined {
+    this.#origins.add(origin);
     if (this.isTool && !isAiSdk) return undefined;
     const call = isAiSdk
       ? 'an AI SDK call that budgets do not count, such as a plain generateImage or one without the global telemetry; use durable'
@@ -188,6 +188,11 @@ export class ObservedCalls {
 
   warn(model: string, problem: string): void {
     this.account.warn(`${this.#name} calls the model ${model} ${problem}`);
+  }
+
+  /** The AI SDK does not report a call's endpoint, which tells a local model from a hosted one. */
+  get #onlyOrigin(): string | undefined {
+    return this.#origins.size === 1 ? [...this.#origins][0] : undefined;
   }
 
   get #remedy(): string {

@@ -8,11 +8,18 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
 import type { AgentPayload, Spend } from '../core/index.ts';
 import type { SpendReport } from '../definition/context.ts';
-import { acceptSpend, asObserved, describeReport, spendDetails, type StepSpending, withoutOverlap } from '../definition/usage.ts';
+import {
+  acceptSpend,
+  asObserved,
+  describeReport,
+  priceReportedTokens,
+  spendDetails,
+  type StepSpending,
+  withoutOverlap,
+} from '../definition/usage.ts';
 import type { Execution } from '../execution/execution.ts';
 import type { RunEnvironment } from '../execution/run-environment.ts';
 import type { StepBudget } from '../operations/step-budget.ts';
-import { warnUnpriced } from './warnings.ts';
 
 /** The spending of one attempt of a step. */
 export interface SpendingStep extends StepSpending {
@@ -37,9 +44,6 @@ export class RunSpending {
   readonly #ended: StepSpending;
   /** The number of reports outside steps. */
   #count = 0;
-  #unpricedTokens = 0;
-  #unpricedModel: string | undefined;
-  #hasReportedCost = false;
 
   constructor(execution: Execution, environment: () => RunEnvironment, payload: () => AgentPayload) {
     this.#execution = execution;
@@ -57,7 +61,8 @@ export class RunSpending {
   report(scope: SpendingStep | null, report: SpendReport): void {
     const spend = acceptSpend(report);
     const { source, isPriced, isUserPrice } = describeReport(report);
-    if (source === 'reported' && isPriced) this.#hasReportedCost = true;
+    // A call that is observed outside steps is really made again in each run.
+    if (scope === null && source === 'observed') return this.#send(null, report, withoutOverlap(this.#ended, report));
     if (scope === null) {
       // A replay repeats the reports of earlier runs.
       const { spends = 0, compensating } = this.#payload();
@@ -95,15 +100,6 @@ export class RunSpending {
     }
   }
 
-  /** Call when the handler has returned. Until then it could still report a cost. */
-  checkPrices(): void {
-    const { flow } = this.environment();
-    const tokens = Math.max(this.#unpricedTokens, this.#ended.unpriced?.tokens ?? 0);
-    if (tokens <= 0 || this.#hasReportedCost || flow?.runtime.hasDollarBudget !== true) return;
-    const fix = 'call ctx.spend(aiUsage(usage, { inputPerMillion: 3, outputPerMillion: 15 })) in the step';
-    warnUnpriced(`the agent ${flow.runtime.name}`, this.#unpricedModel ?? this.#ended.unpriced?.model, fix);
-  }
-
   /** Drops the calls whose tokens the step has priced itself, and keeps the cost of the others reserved. */
   #updateDeferred(scope: SpendingStep, reports: readonly SpendReport[]): void {
     const isExact = ({ tokens }: SpendReport): number => Number(tokens === scope.reported?.tokens);
@@ -118,15 +114,14 @@ export class RunSpending {
     scope.budget?.releaseIncurred();
   }
 
-  /** `spend` is the part of the report that has not been charged yet. */
-  #send(scope: SpendingStep | null, report: SpendReport, spend: Required<Spend>): void {
+  /** `rest` is the part of the report that has not been charged yet. */
+  #send(scope: SpendingStep | null, report: SpendReport, rest: Required<Spend>): void {
+    const estimate = this.environment().flow?.hasDollarBudget === true ? priceReportedTokens(report, rest.tokens) : null;
+    const spend = estimate === null ? rest : acceptSpend(estimate);
     const isCounted = spend.tokens === 0 && acceptSpend(report).tokens > 0;
     const traced = isCounted ? { ...report, inputTokens: undefined, outputTokens: undefined } : report;
     const { outputTokens } = traced;
-    const details = spendDetails(scope ?? this.#ended, report, spend);
-    const { unpricedTokens = 0 } = details;
-    this.#unpricedTokens += unpricedTokens;
-    if (unpricedTokens > 0) this.#unpricedModel = details.model;
+    const details = spendDetails(scope ?? this.#ended, estimate ?? report, spend);
     if (scope?.budget !== undefined) scope.budget.hasSpent = true;
     void this.#execution.send({
       do: 'spend',
