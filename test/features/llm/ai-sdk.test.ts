@@ -465,8 +465,12 @@ describe('budget accounting for embeddings, images and model calls inside tools'
   });
 
   it('charges a model call that a tool makes outside a step, and warns that a replay repeats it', async () => {
-    const outcome = await runTool('plain', false, (_, inner) => async () => void (await ai.generateText(inner)));
-    expect(outcome).toEqual({ spent: { tokens: 360, usd: 0 }, warnings: [expect.stringContaining('each replay repeats')] });
+    const { url, requests } = await modelServer();
+    const execute = async () => void (await ai.generateText({ model: aiModel(url), prompt: 'check' }));
+    const { spent, warnings } = await runTool('plain', false, () => execute);
+    expect(requests.length).toBeGreaterThan(1);
+    expect(spent.tokens).toBe(240 + 120 * requests.length);
+    expect(warnings).toEqual([expect.stringContaining('each replay repeats')]);
   });
 
   it.each([
