@@ -198,8 +198,9 @@ export class Accounting {
     for (const at of item.admitted?.keys() ?? []) this.#learnIfPaid(item, at, out);
     item.admitted?.clear();
     const { claims, calls } = this.#workload;
-    for (const at of claims.positions(item.key))
+    for (const at of claims.positions(item.key)) {
       if (calls.get(item.key, at) === undefined) claims.release(item.key, at, now, out);
+    }
   }
 
   /** Charges what a run reports, less an estimate that was charged for the same attempt. */

@@ -3,13 +3,18 @@
  * and the handler's own accounts. A payer is the name of an agent with a `budget`, or `<agent>/<hash of the key>` for a `perKey`
  * budget.
  */
-import type { Item, ItemRecord } from '../items.ts';
 import type { FlowAgent } from '../plan.ts';
+
+/** The fields of an `ItemRecord` that name its accounts. */
+interface Spender {
+  readonly limitKey?: string | undefined;
+  readonly payers?: readonly string[] | undefined;
+}
 
 const NONE: readonly string[] = [];
 
 /** The payers of what the item calls or starts. Each agent has one key at most, which bounds a chain that calls itself. */
-export function inheritedPayers({ record }: Item, agent: FlowAgent): readonly string[] | undefined {
+export function inheritedPayers({ record }: { readonly record: Spender }, agent: FlowAgent): readonly string[] | undefined {
   const payers = new Set(record.payers);
   if (agent.budget !== undefined) payers.add(agent.name);
   const own = ownKeyAccount(record, agent);
@@ -17,15 +22,15 @@ export function inheritedPayers({ record }: Item, agent: FlowAgent): readonly st
   return payers.size === 0 ? undefined : [...payers];
 }
 
-export function ownKeyAccount({ limitKey }: ItemRecord, { name, perKey }: FlowAgent): string | undefined {
+export function ownKeyAccount({ limitKey }: Spender, { name, perKey }: FlowAgent): string | undefined {
   return limitKey === undefined || perKey?.budget === undefined ? undefined : `${name}/${limitKey}`;
 }
 
-export function payingAgents({ payers }: Pick<ItemRecord, 'payers'>): readonly string[] {
+export function payingAgents({ payers }: Spender): readonly string[] {
   return payers?.filter((payer) => !payer.includes('/')) ?? NONE;
 }
 
-export function payingKeys({ payers }: Pick<ItemRecord, 'payers'>): readonly string[] {
+export function payingKeys({ payers }: Spender): readonly string[] {
   return payers?.filter((payer) => payer.includes('/')) ?? NONE;
 }
 
