@@ -61,9 +61,7 @@ export function clusterAccess(link: PartitionLink, layout: Layout, hasUsers: boo
    * then tries all other partitions, because a contract with an idempotency field is routed differently.
    */
   const byName = async (name: string, scope: string | undefined, user: string | undefined): Promise<MessagePart[]> => {
-    const likely = new Set(
-      ['', ...layout.placed.keys()].map((agent) => hashToPartition(layout, { name: agent }, name)),
-    );
+    const likely = new Set(['', ...layout.placed.keys()].map((agent) => hashToPartition(layout, { name: agent }, name)));
     for (const homes of [[...likely], link.all.filter((one) => !likely.has(one))]) {
       const found = await Promise.all(
         homes.map((home) => partsAt(home, deriveMessageId(name, home, scope), user, scope !== undefined)),

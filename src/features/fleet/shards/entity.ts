@@ -183,7 +183,9 @@ async function isInForce(lease: Lease | null, now: number, isOpen: (message: str
 }
 
 function isStillOpen(ctx: EntityContext, message: string): Promise<boolean> {
-  return ctx.step('lease holder', async () => (await fleetServices(ctx)?.shards?.isOpen(message)) ?? false);
+  // Waiting for the budget of one caller would block the entity for all others.
+  const options: Parameters<EntityContext['step']>[2] & { readonly isOptional: true } = { isOptional: true };
+  return ctx.step('lease holder', async () => (await fleetServices(ctx)?.shards?.isOpen(message)) ?? false, options);
 }
 
 /** The address of an agent ends with its actor and its name, after the address of its partition's host. */

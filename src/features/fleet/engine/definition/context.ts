@@ -132,7 +132,7 @@ export interface StepOptions {
   readonly onlyReports?: (idempotencyKey: string) => boolean;
   /** @internal Set for a step that is one model call. */
   readonly estimate?: () => CallEstimate;
-  /** @internal With `estimate`: the step fails instead of waiting for an exhausted budget. */
+  /** @internal The step does not wait for an exhausted budget. With `estimate`, it fails instead. */
   readonly isOptional?: boolean;
   /** Records the result in the ledger, where it cannot be erased. A result over 4,096 characters is left out. Default: false. */
   readonly ledger?: boolean;
