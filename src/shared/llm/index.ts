@@ -5,6 +5,6 @@
 export type { sdk } from './ai-sdk.ts';
 export type { ExtractFactsOptions, ExtractedFacts, KnownFact, extractFacts, toTranscript } from './extract-facts.ts';
 export type { findSdk, installedSdk } from './installed-sdk.ts';
-export type { Cost, ModelSource, TokenCounts, TokenRates, hasListPrice, priceCall } from './model-prices.ts';
+export type { Cost, ModelSource, TokenCounts, TokenRates, hasListPrice, isUnlisted, priceCall } from './model-prices.ts';
 export type { modelSource } from './model-source.ts';
 export type { commonFacts, probeServer, ServerFacts } from './server-probe.ts';

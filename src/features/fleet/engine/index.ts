@@ -184,7 +184,7 @@ export { openStream } from './streams/stream-reader.ts';
 export { openSigner, type Operator } from './approvals/signer.ts';
 export type { SpendDetails, SpendingRecord } from './core/index.ts';
 export type { lettersByAgent } from './inspection/inspect.ts';
-export type { A_PRICE, describeReport, modelSpend, spendDetails } from './definition/usage.ts';
+export type { A_PRICE, modelSpend, spendDetails } from './definition/usage.ts';
 export type { CallEstimator } from './spending/call-estimates.ts';
 export type { currentObserver, ObservedCalls, unobserved, UsageAccount } from './spending/observed-calls.ts';
 export type { agentsUsage } from './spending/openai-agents-calls.ts';
