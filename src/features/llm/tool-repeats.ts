@@ -1,20 +1,18 @@
 /**
- * Keeps one approval from having two effects. Each attempt at an approved tool is marked in the step log before it starts, and
+ * Keeps one tool call from having two effects. Each attempt at a tool is marked in the step log before it starts, and
  * another one starts only if further markers show that this is safe. The markers are those of `ctx.patched`, which take no position
  * in the log.
  */
-import { AsyncLocalStorage } from 'node:async_hooks';
-import { subscribe } from 'node:diagnostics_channel';
-import { errorMessage, sha256Hex, SkeinError, TimeoutError } from '../../core/kernel/index.ts';
+import { errorMessage, sha256Hex, SkeinError } from '../../core/kernel/index.ts';
 import type { AgentContext, Step, StepOptions } from '../fleet/engine/definition/context.ts';
 import type { Execution } from '../fleet/engine/execution/execution.ts';
-import { warnOnce } from '../fleet/engine/execution/replay-check.ts';
 import { runningStep } from '../fleet/engine/operations/step-runner.ts';
-import { hasNotConnected, isResponseLost, isToolRetryable } from './retries.ts';
+import { isResponseLost, isToolRetryable } from './retries.ts';
+import { noTraffic, type Traffic, watchRequests } from './tool-requests.ts';
 import { runServices } from '../fleet/engine/execution/context-services.ts';
 import { hasUnmarkedAttempt } from '../../migrations/features/llm/unmarked-attempts.ts';
 
-/** `unsent`: the attempt has sent nothing. `failed`: it threw an ordinary error. `keyed`: the tool reads its idempotency key. */
+/** `unsent`: the attempt has had no effect. `failed`: it threw an ordinary error. `keyed`: the tool reads its idempotency key. */
 type Marker = `${'began' | 'unsent' | 'failed'} ${number}` | 'keyed';
 
 interface GuardedCall {
@@ -29,13 +27,8 @@ interface Guard {
 }
 
 /** Whether the call does not run again while the outcome of an attempt is unknown. */
-export function runsOnce(
-  ctx: Pick<AgentContext, 'message'>,
-  call: GuardedCall,
-  options: StepOptions,
-  idempotencyKey: string,
-): boolean {
-  const guard = findGuard(ctx, call, options, idempotencyKey);
+export function runsOnce(ctx: Pick<AgentContext, 'message'>, options: StepOptions, idempotencyKey: string): boolean {
+  const guard = findGuard(ctx, options, idempotencyKey);
   return guard !== undefined && !guard.execution.log.patches.has(`${guard.prefix}keyed`);
 }
 
@@ -55,23 +48,21 @@ export class UnknownOutcomeError extends SkeinError {
 export class ToolAttempt {
   /** The step as the tool gets it. */
   readonly step: Step;
-  readonly #ctx: Pick<AgentContext, 'message' | 'runtime'>;
   readonly #tool: string;
-  readonly #hasOwnRetries: boolean;
+  readonly #isApproved: boolean;
   /** Set if the call must not run twice. */
   readonly #guard: Guard | undefined;
   #hasReadKey = false;
 
   constructor(
-    ctx: Pick<AgentContext, 'message' | 'runtime'>,
+    ctx: Pick<AgentContext, 'message'>,
     call: GuardedCall,
     options: StepOptions,
     { idempotencyKey, attempt, signal }: Step,
   ) {
-    this.#ctx = ctx;
     this.#tool = call.name;
-    this.#hasOwnRetries = hasOwnRetries(options);
-    this.#guard = findGuard(ctx, call, options, idempotencyKey);
+    this.#isApproved = call.isApproved === true;
+    this.#guard = findGuard(ctx, options, idempotencyKey);
 
     const readKey = (): string => {
       if (!this.#hasReadKey && !this.#has('keyed')) void this.#mark('keyed');
@@ -89,19 +80,19 @@ export class ToolAttempt {
 
   /** @throws UnknownOutcomeError if this attempt or an earlier one may have taken effect, and none may follow. */
   async run(tool: () => unknown): Promise<unknown> {
-    if (this.#guard === undefined) return await this.#runUnguarded(tool);
+    const traffic = noTraffic();
+    if (this.#guard === undefined) return await watchRequests(traffic, tool);
     const { signal } = this.step;
     const number = await this.#begin();
     if (signal.aborted) await this.#mark(`unsent ${number}`);
     signal.throwIfAborted();
 
-    const traffic = { hasSent: false };
     try {
       return await watchRequests(traffic, tool);
     } catch (error) {
       if (signal.aborted || error instanceof UnknownOutcomeError) throw error;
       if ((this.#hasReadKey || this.#has('keyed')) && isToolRetryable(error)) throw error;
-      const isUnsent = hasNotConnected(error) && !traffic.hasSent;
+      const isUnsent = this.#hasDoneNothing(traffic);
       if (!isUnsent && isResponseLost(error)) throw new UnknownOutcomeError(this.#tool, errorMessage(error));
       await this.#mark(`${isUnsent ? 'unsent' : 'failed'} ${number}`);
       throw error;
@@ -125,29 +116,11 @@ export class ToolAttempt {
     return last + 1;
   }
 
-  async #runUnguarded(tool: () => unknown): Promise<unknown> {
-    const { signal } = this.step;
-    const onAbort = (): void => {
-      if (signal.reason instanceof TimeoutError) this.#warnOfRepeat();
-    };
-    signal.addEventListener('abort', onAbort);
-    try {
-      return await tool();
-    } catch (error) {
-      if (!signal.aborted && isToolRetryable(error)) this.#warnOfRepeat();
-      throw error;
-    } finally {
-      signal.removeEventListener('abort', onAbort);
-    }
-  }
-
-  #warnOfRepeat(): void {
-    if (this.#hasReadKey || this.#hasOwnRetries) return;
-    warnOnce(
-      this.#ctx.runtime,
-      `the tool ${this.#tool} is retried without an idempotency key, so its effect may repeat: send currentStep().idempotencyKey ` +
-        `with its request, or choose its attempts, as in toolSteps: { ${this.#tool}: { maxAttempts: 1 } }`,
-    );
+  /** Whether the attempt has failed at its first requests, which only read or never connected. */
+  #hasDoneNothing({ reads, writes, hasLastFailed, hasLateRequest }: Traffic): boolean {
+    // An approval says that the tool has an effect, whatever its method.
+    const mayHaveEffect = writes > 0 || (this.#isApproved && reads > 0);
+    return hasLastFailed && !hasLateRequest && !mayHaveEffect;
   }
 
   #has(marker: Marker): boolean {
@@ -161,12 +134,11 @@ export class ToolAttempt {
 
 function findGuard(
   ctx: Pick<AgentContext, 'message'>,
-  call: GuardedCall,
   options: StepOptions,
   idempotencyKey: string,
 ): Guard | undefined {
   const execution = runServices(ctx)?.execution;
-  if (execution === undefined || call.isApproved !== true || (hasOwnRetries(options) && options.maxAttempts !== 1)) {
+  if (execution === undefined || (hasOwnRetries(options) && options.maxAttempts !== 1)) {
     return undefined;
   }
   return { execution, prefix: `skein: tool ${sha256Hex(idempotencyKey).slice(0, 16)} ` };
@@ -174,28 +146,4 @@ function findGuard(
 
 function hasOwnRetries({ maxAttempts, backoff, shouldRetry }: StepOptions): boolean {
   return (maxAttempts ?? backoff ?? shouldRetry) !== undefined;
-}
-
-interface Traffic {
-  hasSent: boolean;
-}
-
-let watched: AsyncLocalStorage<Traffic> | undefined;
-
-/** Notes whether the tool gets an HTTP request through, because the connection that is refused may not be its first. */
-function watchRequests(traffic: Traffic, tool: () => unknown): unknown {
-  if (watched === undefined) {
-    watched = new AsyncLocalStorage();
-    const senders = new WeakMap<object, Traffic | undefined>();
-    for (const channel of ['undici:request:create', 'http.client.request.created']) {
-      subscribe(channel, (event) => senders.set((event as { request: object }).request, watched!.getStore()));
-    }
-    for (const channel of ['undici:client:sendHeaders', 'http.client.response.finish']) {
-      subscribe(channel, (event) => {
-        const sender = senders.get((event as { request: object }).request);
-        if (sender !== undefined) sender.hasSent = true;
-      });
-    }
-  }
-  return watched.run(traffic, tool);
 }

@@ -39,7 +39,7 @@ export interface ToolCall {
   readonly isAgent?: boolean;
   /** Whether the tool is gone, or no longer accepts the input. */
   readonly isOutdated?: boolean;
-  /** Whether a person or the application has approved this call, which must then not take effect twice. */
+  /** Whether a person or the application has approved this call. */
   readonly isApproved?: boolean;
   /** Whether the SDK ends its run at the tool's error, so that the model can learn of an unknown outcome only from an output. */
   readonly isErrorFatal?: boolean;
@@ -58,7 +58,7 @@ const runningTools = new AsyncLocalStorage<{ readonly step: Step; readonly name:
 
 /**
  * The step of the tool that is running, with an idempotency key that is the same in every attempt at this call. Reading the
- * key says that the service drops duplicates, so an approved tool that reads it is retried after an outage or a crash.
+ * key says that the service drops duplicates, so a tool that reads it is retried after an outage or a crash.
  *
  * @throws SkeinError with the code `not-in-step` outside a tool that an adapter runs.
  * @example
@@ -112,7 +112,7 @@ export class ToolSteps {
     try {
       // The name of a tool's step has the id of its call.
       const identity = call.stepName === undefined && { identify: (): string => call.writtenInput ?? '' };
-      const onlyReports = (key: string): boolean => runsOnce(this.#ctx, call, options ?? {}, key);
+      const onlyReports = (key: string): boolean => call.stepName === undefined && runsOnce(this.#ctx, options ?? {}, key);
       stored = await this.#ctx.step(name, attempt, { ...STEP_DEFAULTS, ...options, ...identity, onlyReports });
     } catch (error) {
       const { thrown, changes } = restoreFailure(error, this.#sdk());
@@ -138,7 +138,7 @@ export class ToolSteps {
         return await attempt.run(() => runningTools.run({ step: attempt.step, name, message }, run, signal, progress));
       } catch (error) {
         if (!(error instanceof UnknownOutcomeError) || step.signal.aborted) throw error;
-        const problem = `the outcome of the approved tool ${name} in message ${message.id} is unknown, and it is not repeated`;
+        const problem = `the outcome of the tool ${name} in message ${message.id} is unknown, and it is not repeated`;
         process.emitWarning(`${problem}: check whether it took effect`, 'SkeinWarning');
         if (call.isErrorFatal !== true || signal?.aborted === true) throw error;
         return error.message;

@@ -1,4 +1,6 @@
-// One approval has one effect, as counted by the service that the tool calls.
+// One tool call has one effect, as counted by the service that the tool calls.
+import { appendFile, readFile } from 'node:fs/promises';
+import { request } from 'node:http';
 import { join } from 'node:path';
 import { chatAgent, currentStep } from 'skein/ai-sdk';
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
@@ -61,7 +63,7 @@ describe.each(SDKS)('an approved tool of $name', { timeout: 60_000 }, (sdk) => {
     ["its step's timeout", hang, { toolSteps: { refund: { timeoutMs: 1000 } } }],
     ['a dropped connection, if a policy has asked', drop, { policy: POLICY }],
   ])('is not retried after %s, and the model and the operator are told that its outcome is unknown', async (_, fail, options) => {
-    const told = warnings(/approved tool refund .* is unknown/);
+    const told = warnings(/tool refund .* is unknown/);
     const bank = await bankServer(fail);
     expect(await approvedAnswer(sdk, { execute: () => post(bank) }, options)).toContain(UNKNOWN);
     expect(bank.keys).toHaveLength(1);
@@ -203,21 +205,83 @@ it("a tool call that toolApproval approves automatically is not retried, even af
   expect(bank.keys).toHaveLength(1);
 });
 
-it.for(SDKS)(
-  'a tool of $name that needs no approval is retried, with a warning unless it reads its idempotency key',
-  async (sdk, { annotate }) => {
-    await annotate('waits for the default backoff');
-    const warned = warnings(/tool refund is retried without an idempotency key/);
-    for (const isKeyed of [true, false]) {
-      const banks = [await bankServer(drop), await bankServer(drop)];
-      const execute = async () => {
-        const headers = isKeyed ? { 'idempotency-key': currentStep().idempotencyKey } : {};
-        await post(banks[0], { headers });
-        return post(banks[1], { headers });
-      };
-      expect(await (await start(sdk, { needsApproval: false, execute })).result()).toContain('refunded');
-      expect(banks[0].keys).toHaveLength(3);
-      expect(warned()).toHaveLength(isKeyed ? 0 : 1);
-    }
-  },
-);
+describe.each(SDKS)('a tool of $name that needs no approval', { timeout: 60_000 }, (sdk) => {
+  const answer = async (tool) => (await start(sdk, { needsApproval: false, ...tool })).result();
+  const get = (server) => post(server, { method: 'GET' });
+  const postWithNode = ({ url }) =>
+    new Promise((resolve, reject) => request(url, { method: 'POST' }, () => resolve('refunded')).on('error', reject).end());
+
+  it.each([
+    ['a lost response', drop, (bank) => ({ execute: () => post(bank) })],
+    ['a lost response of node:http', drop, (bank) => ({ execute: () => postWithNode(bank) })],
+    ['a 503', (response) => response.writeHead(503).end(), (bank) => ({ execute: () => post(bank) })],
+    ["a lost response, with the SDK's default handling of errors", drop, (bank) => ({ execute: () => post(bank), errorFunction: undefined })],
+  ])('is not retried after %s, and the model is told', async (_, fail, tool) => {
+    const bank = await bankServer(fail);
+    expect(await answer(tool(bank))).toContain(UNKNOWN);
+    expect(bank.keys).toHaveLength(1);
+  });
+
+  it('is not retried if a GET fails after its POST', async () => {
+    const bank = await bankServer(succeed);
+    const receipts = await bankServer(drop);
+    expect(await answer({ execute: () => post(bank).then(() => get(receipts)) })).toContain(UNKNOWN);
+    expect(bank.keys).toHaveLength(1);
+  });
+
+  it('is not retried if a connection of another protocol breaks after its GET', async () => {
+    const directory = await bankServer(succeed);
+    const reset = Object.assign(new Error('the mail server hung up'), { code: 'ECONNRESET' });
+    expect(await answer({ execute: () => get(directory).then(() => Promise.reject(reset)) })).toContain(UNKNOWN);
+    expect(directory.keys).toHaveLength(1);
+  });
+
+  it('is not retried if it has written a file before a request that never connects', async () => {
+    const orders = join(newHome(), 'orders.txt');
+    const mail = await bankServer(succeed);
+    mail.close();
+    expect(await answer({ execute: () => appendFile(orders, 'A').then(() => post(mail)) })).toContain(UNKNOWN);
+    expect(await readFile(orders, 'utf8')).toBe('A');
+  });
+
+  it('is retried if it has sent only GET requests', async () => {
+    const bank = await bankServer(drop);
+    expect(await answer({ execute: () => get(bank) })).toContain('refunded');
+    expect(bank.keys).toHaveLength(2);
+  });
+
+  it.each([
+    ['fetch', post],
+    ['node:http', postWithNode],
+  ])('is retried if the POST of %s never connected', async (_, send) => {
+    let bank = await bankServer(succeed);
+    bank.close();
+    const execute = async () => {
+      if (currentStep().attempt === 2) bank = await bankServer(succeed, bank.port);
+      return send(bank);
+    };
+    expect(await answer({ execute })).toContain('refunded');
+    expect(bank.keys).toHaveLength(1);
+  });
+
+  it('is retried if it reads its idempotency key', async () => {
+    const bank = await bankServer(drop);
+    const execute = () => post(bank, { headers: { 'idempotency-key': currentStep().idempotencyKey } });
+    expect(await answer({ execute })).toContain('refunded');
+    expect(bank.keys).toEqual([expect.any(String), bank.keys[0]]);
+  });
+
+  it('is not repeated after a restart has interrupted it', async () => {
+    const bank = await bankServer(hang);
+    const source = shopSource(join(import.meta.dirname, 'sdks.ts'), SDKS.indexOf(sdk), await modelServer(), bank);
+    const project = scratchProject({ files: { 'fleet.ts': source.replace('needsApproval: true, ', '') } });
+    const running = await up(project, 'fleet.ts');
+    const send = `skein send support '{"chat":"a","text":"refund A"}' --id turn-1`;
+    await project.run(send);
+    await expect.poll(() => bank.keys, POLLING).toHaveLength(1);
+    await running.stop('SIGKILL');
+    await up(project, 'fleet.ts');
+    expect((await project.run(`${send} --wait`)).stdout).toContain(UNKNOWN);
+    expect(bank.keys).toHaveLength(1);
+  });
+});

@@ -19,6 +19,7 @@ import type { DurableCalls, ToolCall } from '../durable-calls.ts';
 import type { GuardrailRefusal } from '../refusal.ts';
 import { defaultReason, notRun } from '../stored-decisions.ts';
 import { UnknownOutcomeError } from '../tool-repeats.ts';
+import { hasSentWrite } from '../tool-requests.ts';
 import { refuseInToolStep } from '../tool-step.ts';
 import { hasUnknownField, invokeStored, isStandIn, standInsFor, TOOL_FAILED, unknownFieldMarker } from './changed-tools.ts';
 import { askGuardrail, guardrailStep } from './guardrails.ts';
@@ -246,7 +247,7 @@ export class DurableTools {
             isStored ? () => invokeStored(tool, own, invoke) : invoke,
             call.isAgent ? tool.name : undefined,
           );
-          if (call.isApproved && runningStep() !== undefined) throwHiddenFailure(tool, output);
+          if (runningStep() !== undefined) throwHiddenFailure(tool, output, call.isApproved || hasSentWrite());
           return output;
         } finally {
           failIfRefused(tool.name);
@@ -264,8 +265,8 @@ export class DurableTools {
 }
 
 /** By default the SDK hides a tool's error, and tells the model to try again, although the call may have taken effect. */
-function throwHiddenFailure({ name, timeoutMs }: FunctionTool, output: unknown): void {
-  if (output === TOOL_FAILED) throw new UnknownOutcomeError(name, 'it ended with an error');
+function throwHiddenFailure({ name, timeoutMs }: FunctionTool, output: unknown, mayHaveEffect: boolean): void {
+  if (output === TOOL_FAILED && mayHaveEffect) throw new UnknownOutcomeError(name, 'it ended with an error');
   if (output === `Tool '${name}' timed out after ${timeoutMs}ms.`) throw new UnknownOutcomeError(name, 'it timed out');
 }
 
