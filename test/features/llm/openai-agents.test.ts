@@ -469,6 +469,16 @@ describe('a sub-agent', () => {
     expect((await spent(app)).tokens).toBe(365);
   });
 
+  it('that a tool runs is refused before any call if its model is frozen, and so cannot be counted', async () => {
+    const { url, requests } = await modelServer(delegating);
+    const runner = openaiRunner(url);
+    const inner = support({ model: Object.freeze(await openaiRunner(url).modelProvider.getModel('small')) });
+    const clerk = tool('clerk', () => sdk.run(inner, 'hello'));
+    const app = await open((prompt, ctx) => durableRun(ctx, support({ tools: [clerk] }), prompt, { runner }));
+    await expect(app.call(Ask, 'go')).rejects.toThrow('its model is frozen');
+    expect(requests).toHaveLength(1);
+  });
+
   it('that is started with durableRun inside a tool fails unless toolSteps is false for that tool', async () => {
     const { url } = await modelServer(delegating);
     const app = await open((prompt, ctx) => {

@@ -4,6 +4,8 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Model, ModelRequest } from '@openai/agents';
+import { InvalidOptionError } from '../../../core/kernel/index.ts';
+import { asFinal } from '../../fleet/engine/failures.ts';
 import { runningStep } from '../../fleet/engine/operations/step-runner.ts';
 import { DurableCalls, type DurableContext, warnOnce } from '../durable-calls.ts';
 import { reachableAgents, wrapConfigured, type WrapModel, wrapRunner } from './agents.ts';
@@ -30,7 +32,8 @@ export async function runCounted(scope: RunScope, ...[runner, agent, ...rest]: P
   for (const { model, name } of reachableAgents(agent)) {
     if (typeof model === 'string') continue;
     if (!redirect(model)) {
-      warnOnce(`budgets do not count a run() of the agent ${name}, because its model is frozen; use durableRun`);
+      const problem = `a run() of the agent ${name} cannot be counted, because its model is frozen: do not freeze it, or use agentTool`;
+      throw asFinal(new InvalidOptionError(problem));
     }
     wrappers.set(model, wrapConfigured(own, model, name, wrap) as Model);
   }
