@@ -18,9 +18,11 @@ import { mayBeTurnOf } from '../../../migrations/features/llm/state-only-turns.t
 import { isToolApprovalRequest } from '../durable-calls.ts';
 import { omittedFile } from './attachments.ts';
 import type { ClientResult } from './client-tools.ts';
+import { rejectingApprovals } from './ending-turn.ts';
 import { chatContract, type ChatMessage, type UnfinishedTurn } from './message.ts';
 import { ownTurns, type Turn, userTag } from './model-view.ts';
 import { messagesInOrder, type OwnThread, readHistory } from './page-history.ts';
+import { isSubAgentText } from './sub-agent-chunks.ts';
 import { decodeTurn, findQuestion, isPrompt, type Question, type TurnContent, type UiMessage } from './turn-stream.ts';
 import type { ChatAgent } from './turns.ts';
 import { type EndState, buildUiParts, type UiPart } from './ui-chunks.ts';
@@ -105,7 +107,7 @@ export class Conversation {
         if (earlier !== undefined) return earlier.id;
         await this.fleet.cancel(turn.id);
       }
-      const summary = await this.#summarize(turn);
+      const summary = await rejectingApprovals(this.fleet, turn.id, this.#person, this.#summarize(turn));
       if (summary === null) break;
       unfinished.unshift(summary);
     }
@@ -152,9 +154,7 @@ export class Conversation {
   async decide(turnId: string, approvalId: string, approved: boolean, comment: string | undefined): Promise<boolean> {
     const id = await this.requestFor(turnId, approvalId);
     if (id === undefined) return false;
-    const user = this.#user.toWellFormed();
-    const by =
-      CHAT_USER_PERSON + (CHAT_USER_PERSON.length + user.length <= PERSON_CHARS_MAX ? user : `sha256:${sha256Hex(user)}`);
+    const by = this.#person;
     try {
       await this.fleet[approved ? 'approve' : 'reject'](id, { by, ...(comment !== undefined && { comment }) });
       return true;
@@ -162,6 +162,12 @@ export class Conversation {
       if ((await this.requestFor(turnId, approvalId)) === undefined) return false; // a concurrent request has decided it
       throw error;
     }
+  }
+
+  /** The user's name in the ledger. */
+  get #person(): string {
+    const user = this.#user.toWellFormed();
+    return CHAT_USER_PERSON + (CHAT_USER_PERSON.length + user.length <= PERSON_CHARS_MAX ? user : `sha256:${sha256Hex(user)}`);
   }
 
   /** The chat's messages, without the answer of an open turn. */
@@ -235,7 +241,7 @@ export class Conversation {
   /** Summarizes a turn that was stopped or has failed, for the model's history. Returns null if it has completed after all. */
   async #summarize(turn: TurnInfo): Promise<UnfinishedTurn | null> {
     const { question, chunks, state } = await this.read(turn.id);
-    const parts = buildUiParts(chunks);
+    const parts = buildUiParts(chunks).filter((part) => !isSubAgentText(part));
     if (state === 'completed') return null;
     const identity = { id: turn.id, messageId: String(turn.attributes.messageId), replaces: turn.attributes.replaces === true };
     // If a turn failed without calling a tool, leave its text out of the history. The model may have rejected that text, for

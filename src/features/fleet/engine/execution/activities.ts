@@ -302,7 +302,7 @@ export class FlowActivities {
         link,
         writers: {
           find: () => this.#writers.find(key),
-          open: () => this.#writers.open(key, this.#blobsFor(payload.message.user)),
+          open: () => this.#writers.open(key, this.#blobsFor(payload.message.user), payload.message.relay),
           run: thisRun,
         },
         runtime,

@@ -7,6 +7,7 @@ import type { AgentContext, AgentRuntime } from '../definition/context.ts';
 import type { FlowAgent } from '../core/index.ts';
 import type { MapItem } from '../operations/map-items.ts';
 import type { Meter } from '../operations/meter.ts';
+import type { BeginShield } from '../operations/shields.ts';
 import type { UserMemory } from '../operations/user-memory.ts';
 import type { ReadThreads } from '../storage/thread-queries.ts';
 import type { Closers } from './closers.ts';
@@ -33,6 +34,7 @@ export interface AgentServices {
 
 export interface RunServices {
   readonly execution: Execution;
+  readonly beginShield: BeginShield;
   /** Set for a metered agent. */
   readonly meter: Meter | undefined;
   /** Set for a chat that runs in a host. `flush` stores what the run has written. */

@@ -49,6 +49,7 @@ import { currentBranch } from './call-sites.ts';
 import { bindToItem, type MapItem, placeInTool } from '../operations/map-items.ts';
 import { MessageOperations } from '../operations/message-operations.ts';
 import type { Meter } from '../operations/meter.ts';
+import { shields } from '../operations/shields.ts';
 import { offlineLink } from '../testing/offline.ts';
 import { deterministicHex, Operations, splitIntoParts } from '../operations/operations.ts';
 import { acceptPayload, staysInline, storePayload } from '../storage/payloads.ts';
@@ -257,6 +258,7 @@ class HandlerRun implements SuspendedRun {
     const cancelled = isReplayOnly ? new AbortController() : null;
     const services: RunServices = {
       execution: this.#execution,
+      beginShield: shields(this.#execution, this.#publisher, this.#operations.steps),
       hasOpenWork: flow?.hasOpenWork,
       meter: this.#plan.isMetered === true ? this.#meter() : undefined,
       threads:

@@ -156,8 +156,8 @@ export class StepRunner {
   readonly results: { readonly step: string; readonly value: Json }[] = [];
   /** The number of steps whose function is running. */
   running = 0;
-  /** Set while the marker that `ctx.patched` writes to the step log is being stored. Steps wait for it before they start. */
-  barrier: Promise<unknown> | null = null;
+  /** Set while a marker, such as that of `ctx.patched`, is being stored. Steps wait for it before they start. */
+  #barrier: Promise<unknown> | null = null;
   readonly #options: StepRunnerOptions;
   /** How many steps of each name and branch were started. */
   readonly #counts = new Map<string, number>();
@@ -189,6 +189,13 @@ export class StepRunner {
   checkCaller(method: string): void {
     this.rejectInsideStep(method);
     this.#options.execution.items.rejectOuterContext(method);
+  }
+
+  /** Lets no step start until the marker is stored. */
+  waitFor(stored: Promise<unknown>): void {
+    const barrier = this.#barrier === null ? stored : Promise.all([this.#barrier, stored]);
+    this.#barrier = barrier;
+    void barrier.then(() => this.#barrier === barrier && (this.#barrier = null));
   }
 
   /** Starts a step. For a compensation, `compensation` is its position in the step log. */
@@ -352,7 +359,7 @@ export class StepRunner {
     if (result === undefined) {
       // The reservation can share the commit that the barrier waits for.
       const budget = flow?.hasBudget === true ? await this.#admitAttempt(plan, operation, environment) : undefined;
-      if (this.barrier !== null) await this.barrier;
+      if (this.#barrier !== null) await this.#barrier;
       if (execution.items.tool !== undefined) await execution.items.tool.stored;
       if (budget === null || execution.isOver) return budget?.end(false);
       budget?.waitListeners.push((onlyWaits) => this.#countWaiting(onlyWaits));

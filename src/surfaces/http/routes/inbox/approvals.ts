@@ -31,6 +31,7 @@ export const Approval = Type.Object(
     user: Type.Optional(Type.String({ description: 'The end user of the message' })),
     messageId: Type.String(),
     correlation: Type.String(),
+    askedBy: Type.Optional(Type.String({ description: 'For a tool call: the message that has asked, unless that is the input' })),
     hash: Type.String(),
     requestedAt: Type.String(),
   },

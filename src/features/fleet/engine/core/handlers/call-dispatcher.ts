@@ -13,6 +13,7 @@ import type { Deadlines } from '../limits/deadlines.ts';
 import { placementAgent } from '../partitions/layout.ts';
 import type { MessageRequests } from './message-requests.ts';
 import type { offerersByType } from '../plan.ts';
+import { relayTo } from './relay.ts';
 import { handlerFailure } from '../recovery.ts';
 import {
   type Ending,
@@ -75,6 +76,7 @@ export class CallDispatcher {
       approvals: [],
       ...caller.trace,
       ...pickUser(caller.record),
+      ...relayTo(caller, request.relay, this.#work),
     };
 
     for (const [listIndex, staged] of list.entries()) {
