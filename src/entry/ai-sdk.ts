@@ -4,10 +4,12 @@
 export { durable, type ModelSettings } from '../features/llm/ai-sdk/durable.ts';
 export type { CallSettings, DurableCallOptions } from '../features/llm/ai-sdk/settings.ts';
 export { chatAgent } from '../features/llm/ai-sdk/chat.ts';
+export { agentTool } from '../features/llm/ai-sdk/agent-tool.ts';
 export { learnFacts, type LearnFactsOptions } from '../features/llm/ai-sdk/facts.ts';
 
 // # Models and chats
 export {
+  type AgentToolOptions,
   type AnsweredTurn,
   type ChatMemoryOptions,
   type ChatAgent,

@@ -3,9 +3,11 @@
 // # OpenAI Agents SDK
 export { durableRun, type DurableRunOptions } from '../features/llm/openai-agents/durable-run.ts';
 export { type AgentChatOptions, chatAgent } from '../features/llm/openai-agents/chat.ts';
+export { agentTool } from '../features/llm/openai-agents/agent-tool.ts';
 
 // # Models and chats
 export {
+  type AgentToolOptions,
   type AnsweredTurn,
   type ChatMemoryOptions,
   type ChatAgent,

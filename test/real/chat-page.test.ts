@@ -8,6 +8,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { freePort } from '../../src/shared/workspace/index.ts';
 import { newHome } from '../features/fleet/running-fleets.ts';
 import { modelServer, shop } from '../features/llm/model-server.ts';
+import { team } from '../features/llm/supervisor.ts';
 import { executable, openBrowser } from '../fixtures/browser.ts';
 import { BIN } from '../support/cli.ts';
 import { matrix } from '../seeds.ts';
@@ -106,23 +107,51 @@ describe.skipIf(executable === undefined)('with Chromium', () => {
     return page;
   }
 
+  async function useChatPage(app) {
+    const entryPoints = [join(CHECKOUT, 'examples/ai-sdk/page.jsx')];
+    const { outputFiles } = await build({ entryPoints, bundle: true, format: 'esm', jsx: 'automatic', write: false });
+    const page = await newPage();
+    await page.route(`${app.url}/page.js`, (route) =>
+      route.fulfill({ contentType: 'text/javascript', body: outputFiles[0].text }),
+    );
+    await page.route(`${app.url}/`, (route) =>
+      route.fulfill({ contentType: 'text/html', body: '<script type="module" src="/page.js"></script>' }),
+    );
+    await page.goto(app.url);
+    return page;
+  }
+
+  it("shows a sub-agent's text while it is written, and approves its tool after a crash", async () => {
+    const script = (body, number) => (number === 2 ? { text: 'Discard these words', hold: new Promise(() => {}) } : team(body));
+    const { url } = await modelServer(script);
+    const app = await application(join(CHECKOUT, 'examples/ai-sdk/supervisor.ts'), newHome(), { MODEL_URL: url });
+    const page = await useChatPage(app);
+    const texts = () => page.locator('.assistant p').allTextContents();
+    await page.getByLabel('Message').fill('refund A-17');
+    await page.getByRole('button', { name: 'Send' }).click();
+    await expect.poll(texts, POLLING).toEqual(['Discard these ']);
+    await app.kill();
+    await app.start();
+
+    await expect.poll(texts, POLLING).toEqual(['I will check A-17 now.']);
+    expect(app.refunds()).toBe(0);
+    await page.getByRole('button', { name: 'Approve' }).click();
+    const report = 'Billing reports: Order A-17 is refunded.';
+    const answer = ['I will check A-17 now.', report, `Lead reports: ${report}`];
+    await expect.poll(texts, POLLING).toEqual(answer);
+    await page.reload();
+    await expect.poll(texts, POLLING).toEqual(answer);
+    expect(app.refunds()).toBe(1);
+  });
+
   it.each(matrix(['ai-sdk', 'openai-agents']))(
     'useChat ends with the exact text and one refund after two crashes of examples/%s',
     async (name) => {
       const { url, requests } = await modelServer(interrupted);
       const app = await application(join(CHECKOUT, 'examples', name, 'chat.ts'), newHome(), { MODEL_URL: url });
-      const entryPoints = [join(CHECKOUT, 'examples/ai-sdk/page.jsx')];
-      const { outputFiles } = await build({ entryPoints, bundle: true, format: 'esm', jsx: 'automatic', write: false });
-      const page = await newPage();
+      const page = await useChatPage(app);
       const sent = [];
       page.on('request', (request) => request.method() === 'POST' && sent.push(request.postData()));
-      await page.route(`${app.url}/page.js`, (route) =>
-        route.fulfill({ contentType: 'text/javascript', body: outputFiles[0].text }),
-      );
-      await page.route(`${app.url}/`, (route) =>
-        route.fulfill({ contentType: 'text/html', body: '<script type="module" src="/page.js"></script>' }),
-      );
-      await page.goto(app.url);
       await refundThroughCrashes(page, app, requests);
       expect(sent.at(-1)).not.toContain('A-17');
     },

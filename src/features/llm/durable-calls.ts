@@ -21,18 +21,22 @@ import {
   type TokenPrice,
 } from '../fleet/engine/definition/usage.ts';
 import { messageRole } from '../fleet/engine/streams/model-messages.ts';
+import { FOR_CALLER } from '../fleet/engine/streams/relayed-batch.ts';
+import type { RelayRequest } from '../fleet/engine/core/handlers/run-payload.ts';
 import { hasListPrice } from '../../shared/llm/model-prices.ts';
 import type { CallEstimate } from '../fleet/engine/core/limits/budgets.ts';
 import { CallEstimator } from '../fleet/engine/spending/call-estimates.ts';
 import { currentObserver, unobserved, type UsageAccount } from '../fleet/engine/spending/observed-calls.ts';
 import { warnOncePerProcess as warnOnce } from '../fleet/engine/spending/warnings.ts';
 import { failedCall, restoreFailure } from './call-failures.ts';
-import { replayClientCall } from './chat/client-tools.ts';
+import { replayClientCall, runsOnPage } from './chat/client-tools.ts';
 import { TURN_HOOKS, type TurnHooks, type WithTurnHooks } from './chat/turn-hooks.ts';
+import type { UiChunk } from './chat/ui-chunks.ts';
 import { InlineCall } from './inline-tools.ts';
 import { PromptLog } from './prompt-log.ts';
 import { isModelRetryable, STEP_DEFAULTS, wasAccepted } from './retries.ts';
 import { decisionName, defaultReason, type StoredDecision, StoredDecisions, taggedReason } from './stored-decisions.ts';
+import { asCaller } from './sub-agents.ts';
 import { toolKeys } from './tool-keys.ts';
 import { combineSignals, enclosingTool, refuseInToolStep, type RunTool, toJson, type ToolCall, ToolSteps } from './tool-step.ts';
 import { countingUsage } from './tool-usage.ts';
@@ -63,7 +67,7 @@ export interface DurableOptions {
   readonly modelStep?: StepOptions;
   /**
    * The step options for each tool, by its name. A tool that is set to `false` does not run as a step, so it can use `ctx` to
-   * sleep, call another agent or run another model.
+   * sleep, wait for a signal or run several steps.
    */
   readonly toolSteps?: Readonly<Record<string, StepOptions | false>>;
 }
@@ -134,13 +138,20 @@ export const DURABLE_RULES: Readonly<Record<keyof DurableOptions, OptionRule>> =
  * If a policy also requires approval, the stored reason differs from the tool's own. The result is then false, because an
  * operator has to decide instead of the user.
  */
-export function isToolApprovalRequest(
-  { correlation, reason, data }: ApprovalRequest,
-  messageId: string,
-  approvalId: string,
-): boolean {
-  const isFromTool = reason === (data as { readonly approval?: unknown } | null)?.approval;
-  return correlation === messageId && isFromTool && reason.endsWith(` [call ${approvalId.slice(messageId.length + 1)}]`);
+export function isToolApprovalRequest(request: ApprovalRequest, messageId: string, approvalId: string): boolean {
+  const { correlation, askedBy, reason } = request;
+  const prefix = approvalPrefix(correlation, askedBy);
+  const isSameCall = approvalId.startsWith(prefix) && reason.endsWith(` [call ${approvalId.slice(prefix.length)}]`);
+  return correlation === messageId && isAskedByTool(request) && isSameCall;
+}
+
+export function isAskedByTool({ reason, data }: ApprovalRequest): boolean {
+  return reason === (data as { readonly approval?: unknown } | null)?.approval;
+}
+
+/** Each sub-agent numbers its own calls, so the id of its approval has that of its message too. */
+function approvalPrefix(messageId: string, subAgentId?: string): string {
+  return subAgentId === undefined ? `${messageId}-` : `${messageId}-${subAgentId}-`;
 }
 
 export class DurableCalls {
@@ -155,14 +166,15 @@ export class DurableCalls {
   readonly #tools: ToolSteps;
   /** The ids of the calls whose real output is only in the stream, where nothing may replace it. */
   readonly #lostResults = new Set<string>();
+  /** In a sub-agent: the ids of the calls that have asked for approval, which its caller's chat shows. */
+  readonly #askedCalls = new Set<string>();
   readonly #account: UsageAccount = {
     spend: (report) => this.#ctx.spend(report),
     findPrice: (model) => this.#givenPrice(model),
     missingPrice: (model) => this.#missingPrice(model, 'price'),
     fail: (error) => {
       this.failNextCall(error);
-      // Outside a step only the run's next call fails, and there may be none.
-      if (runningStep() === undefined) warnOnce(error.message);
+      if (runningStep() === undefined) this.failMessage(error);
       else failRunningStep(error);
     },
     warn: warnOnce,
@@ -331,7 +343,10 @@ export class DurableCalls {
     const approval = wasAsked ? (need.approval ?? defaultReason(name)) : undefined;
     const nextTag = this.decisions.nextTag();
     const tag = stored?.tag ?? nextTag;
-    const approvalId = `${this.#ctx.message.id}-${tag}`;
+    const { id, correlation, relay } = this.#ctx.message;
+    const approvalId = (relay === undefined ? approvalPrefix(id) : approvalPrefix(correlation, id)) + tag;
+    if (relay !== undefined && wasAsked) this.#askedCalls.add(toolCallId);
+    else this.#askedCalls.delete(toolCallId);
     const request = { type: 'tool-approval-request', approvalId, toolCallId };
     void this.#write({ type: 'tool-input-available', toolCallId, toolName: name, input, dynamic: call.isDynamic });
     if (approval !== undefined) void this.#write({ ...request, reason: approval });
@@ -345,7 +360,7 @@ export class DurableCalls {
     if (verdict.allowed && approval === undefined) return verdict;
     if (approval === undefined) void this.#write({ ...request, isAutomatic: true });
     const reason = verdict.allowed ? undefined : verdict.reason;
-    void this.#write({ type: 'tool-approval-response', approvalId, approved: verdict.allowed, reason });
+    void this.#write({ type: 'tool-approval-response', approvalId, approved: verdict.allowed, reason }, toolCallId);
     if (!verdict.allowed) void this.#write({ type: 'tool-output-denied', toolCallId });
     return verdict;
   }
@@ -364,21 +379,35 @@ export class DurableCalls {
     const execution = runningStep() === undefined ? runServices(this.#ctx)?.execution : undefined;
     const inline =
       execution && new InlineCall(this.#ctx, execution, fromPage === undefined ? call : { ...call, isOutdated: false });
-    const runInline = (): unknown => run(callerSignal, (preliminary) => call.onProgress?.([preliminary]));
+    const caller = { ctx: this.#ctx as AgentContext, relay: this.#relay(call) };
+    const runInline = (): unknown => asCaller(caller, () => run(callerSignal, (preliminary) => call.onProgress?.([preliminary])));
+    const isInline = options === false || fromPage !== undefined || call.isAgent === true || call.subAgent !== undefined;
+    // A page may never answer, so a stop does not wait for its tools.
+    const isShielded = call.isApproved === true && !runsOnPage(this.#ctx, name) && fromPage === undefined;
+    let endShield: (() => void) | undefined;
     let output: unknown;
     try {
-      output = await this.withKeys(call, () =>
-        options === false || fromPage !== undefined || call.isAgent === true || inline?.wasInline === true
-          ? (inline?.run(runInline) ?? runInline())
-          : this.#tools.run(call, options, callerSignal, run, show),
-      );
+      output = await this.withKeys(call, () => {
+        endShield = execution && runServices(this.#ctx)!.beginShield(execution.items.tool?.id ?? toolCallId, isShielded);
+        if (isInline || inline?.wasInline === true) return inline?.run(runInline) ?? runInline();
+        return this.#tools.run(call, options, callerSignal, run, show);
+      });
     } catch (error) {
       void this.#write({ type: 'tool-output-error', toolCallId, errorText: errorMessage(error) });
       throw error;
+    } finally {
+      endShield?.();
     }
     if (inline?.isResultLost === true) this.#lostResults.add(toolCallId);
     if (call.isWithheld !== true) this.showOutput(toolCallId, output);
     return output;
+  }
+
+  /** Where an agent that this tool calls writes to: this message's stream or, in a sub-agent, that of its own caller. */
+  #relay({ id, subAgent }: ToolCall): RelayRequest | undefined {
+    const relay = this.#ctx.message.relay ?? (this.streams ? { call: id } : undefined);
+    const hidesText = !this.streams || this.turn?.holdsText === true || subAgent?.hidesText === true;
+    return relay !== undefined && hidesText ? { ...relay, hidesText } : relay;
   }
 
   /** Runs a tool call, or one of its guardrails, with idempotency keys that do not depend on the call's id. */
@@ -390,7 +419,8 @@ export class DurableCalls {
   /** Writes the output of a tool call to the stream. */
   showOutput(toolCallId: string, output: unknown): void {
     if (this.#lostResults.delete(toolCallId)) return;
-    const isShown = !this.streams || JSON.stringify(toJson(output)).length <= SHOWN_OUTPUT_CHARS_MAX;
+    const isWritten = this.streams || this.#askedCalls.has(toolCallId);
+    const isShown = !isWritten || JSON.stringify(toJson(output)).length <= SHOWN_OUTPUT_CHARS_MAX;
     const shown = isShown
       ? (output ?? null)
       : `The output has more than ${SHOWN_OUTPUT_CHARS_MAX} characters, so only the model gets it.`;
@@ -400,9 +430,11 @@ export class DurableCalls {
   /**
    * Writes to the message's stream. `ctx.write` throws synchronously instead of rejecting, so the promise need not be awaited.
    */
-  #write(chunk: string | object): Promise<void> {
+  #write(given: string | object, toolCallId = (given as Partial<UiChunk>).toolCallId): Promise<void> {
     let written = Promise.resolve();
-    if (!this.streams || chunk === '') return written;
+    const isForCaller = toolCallId !== undefined && this.#askedCalls.has(toolCallId);
+    if (!(this.streams || isForCaller) || given === '') return written;
+    const chunk = isForCaller ? { ...(given as object), [FOR_CALLER]: true } : given;
     for (const one of this.turn?.rewrite(chunk as never) ?? [chunk]) {
       written = this.#ctx.write(typeof one === 'string' ? one : toJson(one));
     }

@@ -1,6 +1,7 @@
 /** What the adapters for model SDKs share. Each adapter is imported by its own entry point, because it needs its SDK. */
 export { currentStep, type DurableOptions } from './durable-calls.ts';
 export { reportUsage, type UsageReport } from './tool-usage.ts';
+export type { AgentToolOptions } from './sub-agents.ts';
 export { shared } from './context-changes.ts';
 export type { ChatFleet } from './chat/conversation.ts';
 export { chatStore, type ChatStore, type ChatSummary } from './chat/chat-store.ts';

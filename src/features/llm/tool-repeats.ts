@@ -132,11 +132,7 @@ export class ToolAttempt {
   }
 }
 
-function findGuard(
-  ctx: Pick<AgentContext, 'message'>,
-  options: StepOptions,
-  idempotencyKey: string,
-): Guard | undefined {
+function findGuard(ctx: Pick<AgentContext, 'message'>, options: StepOptions, idempotencyKey: string): Guard | undefined {
   const execution = runServices(ctx)?.execution;
   if (execution === undefined || (hasOwnRetries(options) && options.maxAttempts !== 1)) {
     return undefined;

@@ -37,6 +37,8 @@ export interface ToolCall {
   readonly isWithheld?: boolean;
   /** Whether the tool runs an agent whose own calls are steps. The tool is then not a step. */
   readonly isAgent?: boolean;
+  /** Whether the tool is from `agentTool`, and so no step. `hidesText`: a guardrail of the tool judges the agent's answer. */
+  readonly subAgent?: { readonly hidesText: boolean } | undefined;
   /** Whether the tool is gone, or no longer accepts the input. */
   readonly isOutdated?: boolean;
   /** Whether a person or the application has approved this call. */

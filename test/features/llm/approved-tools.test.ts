@@ -209,13 +209,21 @@ describe.each(SDKS)('a tool of $name that needs no approval', { timeout: 60_000 
   const answer = async (tool) => (await start(sdk, { needsApproval: false, ...tool })).result();
   const get = (server) => post(server, { method: 'GET' });
   const postWithNode = ({ url }) =>
-    new Promise((resolve, reject) => request(url, { method: 'POST' }, () => resolve('refunded')).on('error', reject).end());
+    new Promise((resolve, reject) =>
+      request(url, { method: 'POST' }, () => resolve('refunded'))
+        .on('error', reject)
+        .end(),
+    );
 
   it.each([
     ['a lost response', drop, (bank) => ({ execute: () => post(bank) })],
     ['a lost response of node:http', drop, (bank) => ({ execute: () => postWithNode(bank) })],
     ['a 503', (response) => response.writeHead(503).end(), (bank) => ({ execute: () => post(bank) })],
-    ["a lost response, with the SDK's default handling of errors", drop, (bank) => ({ execute: () => post(bank), errorFunction: undefined })],
+    [
+      "a lost response, with the SDK's default handling of errors",
+      drop,
+      (bank) => ({ execute: () => post(bank), errorFunction: undefined }),
+    ],
   ])('is not retried after %s, and the model is told', async (_, fail, tool) => {
     const bank = await bankServer(fail);
     expect(await answer(tool(bank))).toContain(UNKNOWN);

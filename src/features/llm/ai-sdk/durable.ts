@@ -18,6 +18,7 @@ import {
   warnOnce,
 } from '../durable-calls.ts';
 import { approvalMarker, defaultReason, notRun } from '../stored-decisions.ts';
+import { CALLS_AGENT } from '../sub-agents.ts';
 import { enclosingTool } from '../tool-step.ts';
 import { approvedInput, ChangedTools, type ToolSettings } from './changed-tools.ts';
 import { durableModel, type ResponseSettings, type StartCall, unsupportedModel } from './model.ts';
@@ -204,6 +205,7 @@ function durableSettings(
         writtenInput: changed.hasOwnId(id, name) ? changed.modelInput(id, name) : undefined,
         isOutdated: refusal !== undefined,
         isDynamic: tool.type === 'dynamic',
+        subAgent: CALLS_AGENT in tool ? { hidesText: false } : undefined,
         context,
         ...(onProgress && { onProgress }),
       };

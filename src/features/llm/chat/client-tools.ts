@@ -35,6 +35,11 @@ export function replayClientCall(
   };
 }
 
+export function runsOnPage(ctx: Pick<AgentContext, 'message'>, tool: string): boolean {
+  const { clientTools: client }: State = runState(ctx);
+  return client?.names.has(tool) === true;
+}
+
 /** The client tools of one run of a turn's handler. */
 export class ClientTools {
   /** The adapter adds the names of the tools that run in the browser. */

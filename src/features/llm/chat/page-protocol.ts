@@ -4,6 +4,7 @@
  */
 import type * as Sdk from 'ai';
 import { findSdk } from '../../../shared/llm/installed-sdk.ts';
+import { RETRACTION, type Retraction, SUB_AGENT_BLOCK } from './sub-agent-chunks.ts';
 import type { UiChunk } from './ui-chunks.ts';
 
 /** Ends a text that a page cannot take back. */
@@ -17,7 +18,7 @@ export async function* forInstalledPage(batches: AsyncIterable<UiChunk[]>): Asyn
   const [hasReset, hasReason] = await (support ??= Promise.all([{ type: 'reset-step' }, request].map(isUnderstood)));
   const appending = new AppendingPage();
   for await (const batch of batches) {
-    const chunks = hasReset ? batch : batch.flatMap((chunk) => appending.convert(chunk));
+    const chunks = batch.flatMap((chunk) => (hasReset ? withReset(chunk) : appending.convert(chunk)));
     if (chunks.length > 0) yield hasReason ? chunks : chunks.map(withoutReason);
   }
 }
@@ -27,6 +28,10 @@ async function isUnderstood(chunk: UiChunk): Promise<boolean> {
   const { asSchema, uiMessageChunkSchema } = (findSdk('ai') ?? {}) as Partial<typeof Sdk>;
   if (asSchema === undefined || uiMessageChunkSchema === undefined) return true;
   return (await asSchema(uiMessageChunkSchema).validate?.(chunk))?.success !== false;
+}
+
+function withReset(chunk: UiChunk): UiChunk[] {
+  return chunk.type === RETRACTION ? [{ type: 'reset-step' }, ...(chunk as Retraction).kept] : [chunk];
 }
 
 function withoutReason(chunk: UiChunk): UiChunk {
@@ -41,10 +46,16 @@ class AppendingPage {
   /** After a reset: the retry's chunks, while they only repeat that block. */
   #retry: { readonly chunks: UiChunk[]; text: string } | undefined;
   readonly #openCalls = new Set<string>();
+  readonly #openSubAgentBlocks = new Set<string>();
 
   convert(chunk: UiChunk): UiChunk[] {
     const { type, id = '', delta = '', toolCallId = '' } = chunk;
     if (type === 'reset-step') return this.#reset();
+    if (type === RETRACTION) return this.#breakOff((chunk as Retraction).ids);
+    if (type.startsWith('text-') && id.startsWith(SUB_AGENT_BLOCK)) {
+      this.#openSubAgentBlocks[type === 'text-end' ? 'delete' : 'add'](id);
+      return [chunk];
+    }
     if (this.#retry !== undefined) return this.#compare(chunk);
     if (type.startsWith('tool-input-')) this.#openCalls.add(toolCallId);
     if (type.startsWith('tool-output-')) this.#openCalls.delete(toolCallId);
@@ -55,6 +66,15 @@ class AppendingPage {
     block.text += delta;
     if (phase === 'end') this.#block = undefined;
     return [{ ...chunk, id: block.id }];
+  }
+
+  #breakOff(ids: readonly string[]): UiChunk[] {
+    return ids
+      .filter((id) => this.#openSubAgentBlocks.delete(id))
+      .flatMap((id) => [
+        { type: 'text-delta', id, delta: BROKEN_OFF },
+        { type: 'text-end', id },
+      ]);
   }
 
   #reset(): UiChunk[] {

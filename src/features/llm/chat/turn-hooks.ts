@@ -6,6 +6,8 @@ import type { UiChunk } from './ui-chunks.ts';
 export const TURN_HOOKS: unique symbol = Symbol('turn hooks');
 
 export interface TurnHooks {
+  /** Set if no text may be written before the guardrails have passed the answer. */
+  readonly holdsText?: true;
   /** Returns what to write to the stream in place of a chunk. */
   readonly rewrite: (chunk: string | UiChunk) => readonly (string | UiChunk)[];
   /** Is called for each tool call that is about to run, also on a replay. It may return a function to run in place of the tool. */

@@ -4,9 +4,12 @@
  * events to the chunks that the browser's chat page expects.
  */
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import type { ChunkEvent, StreamEvent, StreamOptions } from '../../fleet/engine/streams/stream-events.ts';
 import { awaitedSignals, type Conversation } from './conversation.ts';
 import { forInstalledPage } from './page-protocol.ts';
+import { readSubAgentEvent } from './sub-agent-chunks.ts';
 import { REFUSAL_PART, type UiChunk, UiChunks } from './ui-chunks.ts';
+import { asObject } from './requests.ts';
 import { WaitNotices } from './wait-notices.ts';
 
 const KEEP_ALIVE_MS = 15_000;
@@ -139,7 +142,18 @@ async function* liveTurn(conversation: Conversation, reading: TurnReading, signa
     next = events.next();
     next.catch(() => {}); // avoids an unhandled rejection if the reader leaves first
     if (last?.type === 'start-step') steps += 1;
-    if (isSkipping && posted !== undefined && isNewToPage(chunks, steps, posted)) {
+    if (pendingApprovalId !== undefined && event.type === 'chunk' && readSubAgentEvent(event.data) !== undefined) {
+      // A request that the page already has is decided.
+      const isAsked = async (): Promise<boolean> =>
+        !isSkipping && (await conversation.requestFor(turnId, pendingApprovalId)) !== undefined;
+      const decision = await subAgentDecision((options) => conversation.fleet.stream(turnId, options), event, isAsked, signal);
+      if (!isSkipping) yield chunks;
+      if (decision === 'waits') return;
+
+      const decided = ui.chunk(decision);
+      if (pendingApprovalId === after) isSkipping = false;
+      if (!isSkipping) yield decided;
+    } else if (isSkipping && posted !== undefined && isNewToPage(chunks, steps, posted)) {
       isSkipping = false;
       yield chunks.filter(({ type }) => !type.endsWith('-end'));
     } else if (isSkipping) {
@@ -162,6 +176,38 @@ async function* liveTurn(conversation: Conversation, reading: TurnReading, signa
       return awaited.every((name) => names.has(name));
     };
     if (await waitsForPage(isAwaited, next)) return yield ui.runClientTools();
+  }
+}
+
+/**
+ * Looks ahead for what becomes of a sub-agent's request, because other sub-agents go on writing while it waits. Returns `waits` if
+ * the user has to decide, or else the data of the decision's chunk. That is null if the sub-agent has ended without one.
+ */
+async function subAgentDecision(
+  stream: (options: StreamOptions) => AsyncIterable<StreamEvent>,
+  request: ChunkEvent,
+  isAsked: () => Promise<boolean>,
+  signal: AbortSignal,
+): Promise<unknown> {
+  const { call, data } = readSubAgentEvent(request.data)!;
+  const { approvalId } = asObject(data);
+  const done = new AbortController();
+  const findDecision = async (): Promise<unknown> => {
+    const options = { after: request.cursor, signal: AbortSignal.any([signal, done.signal]) };
+    for await (const event of stream(options)) {
+      if (event.type !== 'chunk') continue;
+      if (asObject(readSubAgentEvent(event.data)?.data).approvalId === approvalId) return event.data;
+      const { type, toolCallId } = asObject(event.data);
+      if (toolCallId === call && String(type).startsWith('tool-output-')) break;
+    }
+    return null;
+  };
+
+  const decision = findDecision();
+  try {
+    return (await waitsForPage(isAsked, decision)) ? 'waits' : await decision;
+  } finally {
+    done.abort();
   }
 }
 

@@ -7,6 +7,8 @@
  * `UiPart` is unrelated to stream parts: it is a piece of the message that the page displays.
  */
 import { isPlainObject, setField } from '../../../core/kernel/index.ts';
+import type { SubAgentEvent } from '../../fleet/engine/streams/relayed-batch.ts';
+import { readSubAgentEvent, RETRACTION, type Retraction, SubAgentChunks } from './sub-agent-chunks.ts';
 
 /** The type of the chunk that ends the answer of a refused turn. The page gets it as a part. */
 export const REFUSAL_PART = 'data-refusal';
@@ -35,6 +37,8 @@ export type EndState = 'completed' | 'failed' | 'cancelled';
  */
 export const FAILED_TEXT = 'The answer failed.';
 
+const NO_RESULT = 'The call has no result.';
+
 /** A stateful converter. Each instance reads one stream from its start. */
 export class UiChunks {
   /** The open text or reasoning block, which further deltas extend. */
@@ -56,6 +60,9 @@ export class UiChunks {
   #denials: UiChunk[] = [];
   #lastDecision: UiChunk | undefined;
   #isRefused = false;
+  readonly #subAgents = new SubAgentChunks();
+  /** The chunks of the current model step, which a page gets again if a sub-agent retracts its text. */
+  #step: UiChunk[] = [];
 
   /** The signals of the client tools, if nothing else in the current model step is left to do. */
   get awaitedSignals(): string[] {
@@ -76,6 +83,32 @@ export class UiChunks {
    * Converts one value of the stream, which is either text or a UI chunk. Adds the chunks that open and close blocks and steps.
    */
   chunk(data: unknown, part = 0): UiChunk[] {
+    const event = readSubAgentEvent(data);
+    const chunks = event === undefined ? this.#ownChunk(data, part) : this.#subAgentChunk(event);
+    for (const chunk of chunks) {
+      if (chunk.type === 'start-step') this.#step = [];
+      else if (chunk.type !== RETRACTION && chunk.transient !== true) this.#step.push(chunk);
+    }
+    return chunks;
+  }
+
+  #subAgentChunk(event: SubAgentEvent): UiChunk[] {
+    const { call, data } = event;
+    if (!this.#openCalls.has(call)) return [];
+    if (typeof data === 'string') return this.#subAgents.text(event, data);
+    if (data === undefined) {
+      const ids = this.#subAgents.discard(event);
+      if (ids.length === 0) return [];
+      this.#step = withoutBlocks(this.#step, ids);
+      return [{ type: RETRACTION, ids, kept: [...this.#step] } satisfies Retraction];
+    }
+
+    const chunks = this.#subAgents.tool(event, data as UiChunk);
+    if (chunks.at(-1)?.type !== 'tool-approval-request') return chunks;
+    return [...this.#endBlock(), ...this.#subAgents.endText(), ...this.#approveOtherCalls(), ...chunks];
+  }
+
+  #ownChunk(data: unknown, part: number): UiChunk[] {
     if (typeof data === 'string') return this.#delta('text', data);
     const chunk = data as UiChunk | null;
     if (typeof chunk?.type !== 'string' || chunk.type === 'user' || chunk.type === FILE_PIECE) return [];
@@ -88,6 +121,8 @@ export class UiChunks {
     const before = this.#endBlock();
     this.#hasContent = type !== 'start-step';
     if (type === 'start-step') {
+      before.push(...this.#subAgents.end(NO_RESULT));
+      this.#subAgents.clear();
       const isRepeated = this.#isReset;
       const previous = this.#stepPart;
       this.#isReset = false;
@@ -108,13 +143,14 @@ export class UiChunks {
     if (type === 'tool-output-denied' && this.#lastDecision !== undefined) this.#denials.push(this.#lastDecision, chunk);
     if (type.startsWith('tool-output-') && chunk.preliminary !== true) {
       this.#openCalls.delete(toolCallId);
+      before.push(...this.#subAgents.end(NO_RESULT, toolCallId));
       if (this.#clientCalls.delete(toolCallId)) {
         return [...before, chunk, ...this.#denials.filter((one) => one.type === 'tool-output-denied')];
       }
     }
     if (type === 'tool-approval-request') {
       this.#openCalls.set(toolCallId, true);
-      before.push(...this.#approveOtherCalls());
+      before.push(...this.#subAgents.endText(), ...this.#approveOtherCalls());
     }
     return [...before, chunk];
   }
@@ -130,6 +166,8 @@ export class UiChunks {
     this.#isReset = true;
     this.#openCalls.clear();
     this.#clientCalls.clear();
+    this.#subAgents.clear();
+    this.#step = [];
     if (!this.#hasContent) return [];
     this.#hasContent = false;
     return [{ type: 'reset-step' }];
@@ -137,14 +175,15 @@ export class UiChunks {
 
   /** Returns the final chunks. They close whatever is open, and report an error for each tool call that has no output. */
   end(state: EndState): UiChunk[] {
-    const errorText = state === 'cancelled' ? 'The answer was stopped.' : 'The call has no result.';
+    const errorText = state === 'cancelled' ? 'The answer was stopped.' : NO_RESULT;
     const unanswered = [...this.#openCalls.keys()].map((toolCallId) => ({ type: 'tool-output-error', toolCallId, errorText }));
     const last = {
       completed: { type: 'finish', ...(this.#isRefused && { finishReason: 'content-filter' }) },
       cancelled: { type: 'abort' },
       failed: { type: 'error', errorText: FAILED_TEXT },
     };
-    return [...this.#endBlock(), ...unanswered, ...(this.#stepPart === null ? [] : [{ type: 'finish-step' }]), last[state]];
+    const ended = [...this.#endBlock(), ...this.#subAgents.end(errorText)];
+    return [...ended, ...unanswered, ...(this.#stepPart === null ? [] : [{ type: 'finish-step' }]), last[state]];
   }
 
   /**
@@ -193,14 +232,19 @@ export class UiChunks {
   }
 }
 
-/** Removes the chunks that a `reset-step` takes back, so that a reader who comes later never gets them. */
+/** Removes the chunks that a `reset-step` or a sub-agent takes back, so that a reader who comes later never gets them. */
 export function withoutRetracted(chunks: readonly UiChunk[]): UiChunk[] {
-  const kept: UiChunk[] = [];
+  let kept: UiChunk[] = [];
   for (const chunk of chunks) {
     if (chunk.type === 'reset-step') kept.length = kept.findLastIndex(({ type }) => type === 'start-step') + 1;
+    else if (chunk.type === RETRACTION) kept = withoutBlocks(kept, (chunk as Retraction).ids);
     else kept.push(chunk);
   }
   return kept;
+}
+
+function withoutBlocks(chunks: readonly UiChunk[], ids: readonly string[]): UiChunk[] {
+  return chunks.filter(({ type, id = '' }) => !(type.startsWith('text-') && ids.includes(id)));
 }
 
 export type UiPart = Record<string, unknown> & { type: string; text?: string; state?: string };
@@ -209,15 +253,19 @@ export type UiPart = Record<string, unknown> & { type: string; text?: string; st
 export function buildUiParts(chunks: readonly UiChunk[]): UiPart[] {
   const parts: UiPart[] = [];
   const approvals = new Map<unknown, UiPart>();
+  const blocks = new Map<unknown, UiPart>();
   for (const { type, ...fields } of chunks) {
     const { toolCallId, toolName, approvalId: id, delta, dynamic, input, approved, reason } = fields;
     const call = (): UiPart => parts.findLast((part) => part.toolCallId === toolCallId) ?? { type };
     if (type === 'start-step') {
       parts.push({ type: 'step-start' });
     } else if (type === 'text-start' || type === 'reasoning-start') {
-      parts.push({ type: type.split('-')[0]!, text: '', state: 'done' });
+      const { id: blockId, ...metadata } = fields;
+      const block = { type: type.split('-')[0]!, text: '', state: 'done', ...metadata };
+      blocks.set(blockId, block);
+      parts.push(block);
     } else if (type === 'text-delta' || type === 'reasoning-delta') {
-      parts.at(-1)!.text += delta!;
+      (blocks.get(fields.id) ?? parts.at(-1)!).text += delta!;
     } else if (type.startsWith('data-')) {
       addDataPart(parts, { type, ...fields });
     } else if (type === 'source-url' || type === 'source-document' || type === 'file') {

@@ -118,9 +118,9 @@ function splitOptions({ runner: _runner, ...options }: DurableRunOptions): {
   return { durableOptions, sdkOptions: { ...others, stream: options.stream === true } as RunOptions };
 }
 
-/** A run that a chat's tool starts also streams to the chat's user, who must not see text that a guardrail may still block. */
+/** A sub-agent, and a run that a chat's tool starts, also stream to the chat's user, who must not see text that a guardrail may still block. */
 function mustHoldText(ctx: DurableContext, agent: AnyAgent, options: DurableRunOptions): boolean {
-  const isInChatTurn = ctx != null && runState(ctx).isChatTurn === true;
+  const isInChatTurn = ctx != null && (runState(ctx).isChatTurn === true || ctx.message?.relay !== undefined);
   const isMainRunOfTurn = TURN_HOOKS in options;
   const streamsToChat = isInChatTurn && !isMainRunOfTurn && runningStep() === undefined && options.stream !== false;
   return streamsToChat && guardrailMayBlock(agent, options.runner) && !predates(ctx, 'heldNestedText');

@@ -25,6 +25,7 @@ const NO_HOOKS: TurnHooks = {
 export function withoutText(hooks: TurnHooks = NO_HOOKS): TurnHooks {
   return {
     ...hooks,
+    holdsText: true,
     rewrite(chunk) {
       if (typeof chunk === 'string' || chunk.type === 'reasoning-delta') return [];
       return hooks.rewrite(chunk.type === 'start-step' ? { ...chunk, isGuarded: true } : chunk);

@@ -18,6 +18,7 @@ import { hasRefusedOperation, runningStep } from '../../fleet/engine/operations/
 import type { DurableCalls, ToolCall } from '../durable-calls.ts';
 import type { GuardrailRefusal } from '../refusal.ts';
 import { defaultReason, notRun } from '../stored-decisions.ts';
+import { CALLS_AGENT } from '../sub-agents.ts';
 import { UnknownOutcomeError } from '../tool-repeats.ts';
 import { hasSentWrite } from '../tool-requests.ts';
 import { refuseInToolStep } from '../tool-step.ts';
@@ -232,6 +233,7 @@ export class DurableTools {
       context: runContext.context,
       isWithheld: true,
       isAgent: isAgentTool(tool),
+      subAgent: CALLS_AGENT in tool ? { hidesText: (tool.outputGuardrails?.length ?? 0) > 0 } : undefined,
       isOutdated: isStandIn(tool),
       isApproved: open?.needsApproval !== false || verdict.approved !== undefined,
       isErrorFatal: true,

@@ -61,6 +61,8 @@ export interface ApprovalRequest {
   readonly messageId: string;
   /** The id of the input that led to it, for `skein explain`. */
   readonly correlation: string;
+  /** For a tool call: the id of the message whose handler has asked, unless that is the input itself. */
+  readonly askedBy?: string;
   /** The SHA-256 of the message, which a decision signs. */
   readonly hash: string;
   /** When approval was requested, in milliseconds since the epoch. */
@@ -89,6 +91,7 @@ export function toApprovalRequest(
   { id, hash, message, agents, reason, at }: ApprovalRecord,
   data: Json,
 ): ApprovalRequest {
+  const askedBy = agents.includes(TOOL_AGENT) ? message.causation : null;
   return {
     id,
     fleet: name,
@@ -99,6 +102,7 @@ export function toApprovalRequest(
     ...(message.user !== undefined && { user: message.user }),
     messageId: message.id,
     correlation: message.correlation,
+    ...(askedBy !== null && askedBy !== message.correlation && { askedBy }),
     hash,
     requestedAt: at,
   };

@@ -170,6 +170,10 @@ export class ItemRecord {
   declare leftIn?: readonly number[] | undefined;
   /** Set once its runs only replay the handler to find and run its compensations. */
   declare compensating?: true | undefined;
+  /** The names of its unfinished shields. See `cancellation.ts`. */
+  declare shields?: readonly string[] | undefined;
+  /** When the stop of a chat reached it. While it has a shield, it is not cancelled yet. */
+  declare stoppedAt?: Millis | undefined;
   /** Set if it must not start before its cancelled callees have stopped. */
   declare awaitsCallees?: true | undefined;
   /** Set while it is suspended and one of its operations waits for a budget. */

@@ -225,6 +225,7 @@ export class Workload implements Lifecycle {
       const { record, key } = item;
       if (record.caller !== undefined) this.calls.add(item);
       if (record.cancelled === true) this.cancellation.markCancelled(item);
+      else if (record.stoppedAt !== undefined) this.cancellation.markStopping(item);
       if (record.unsent === true) this.readMessage(item, out);
       if (record.delayed !== undefined) this.delays.restore(item, out);
       this.deadlines.arm(item, out);

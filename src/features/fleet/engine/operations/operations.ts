@@ -49,6 +49,7 @@ import { authorizationName, type Decision, DECISION, type DecisionOptions } from
 import { acceptDeliveryOptions, type DeliveryOptions } from '../client/send-options.ts';
 import { type StepFunction, StepRunner, type StepRunnerOptions } from './step-runner.ts';
 import { decodeValue } from '../storage/values.ts';
+import type { RelayRequest } from '../core/handlers/run-payload.ts';
 import { MESH_TYPE } from '../core/plan.ts';
 import { type CausedWork, deriveWorkId } from '../execution/work-ids.ts';
 
@@ -109,6 +110,8 @@ interface WaitGroup {
  */
 export interface AddressedContract extends Contract {
   readonly to?: string;
+  /** Makes the callee a sub-agent. */
+  readonly relay?: RelayRequest | undefined;
 }
 
 export class Operations {
@@ -180,10 +183,7 @@ export class Operations {
     const isNew = !isRecorded && !execution.isBehindLog;
     this.#patches.set(name, isNew);
     if (!isNew) return false;
-    const stored = execution.send({ do: 'patch', name });
-    // No step may start until the marker is durable.
-    this.steps.barrier = stored;
-    void stored.then(() => this.steps.barrier === stored && (this.steps.barrier = null));
+    this.steps.waitFor(execution.send({ do: 'patch', name }));
     return true;
   }
 
@@ -406,6 +406,9 @@ export class Operations {
       const { flow, blobs } = environment();
       if (flow?.hasBudget === true && !(await this.steps.admit(operation, reserve && { reserve }))) return;
 
+      // The stream must have the tool call before the sub-agent adds to it.
+      if (contract.relay !== undefined) await this.#options.publisher.flush();
+
       // After a retry, the log has the results that the call has already received (`parts`), and the ids of the callees that
       // failed or were cancelled (`left`). The former are skipped, and the latter continue from their stored steps.
       const isRepeated = logged?.parts !== undefined || logged?.left !== undefined || workIds !== undefined;
@@ -427,6 +430,7 @@ export class Operations {
         ...(meshRequest && { type: MESH_TYPE }),
         ...(reserve && { reserve }),
         ...(contract.to && { to: contract.to }),
+        ...(contract.relay && { relay: contract.relay }),
         concurrency,
         ...(isRepeated ? { isRepeated } : {}),
       });

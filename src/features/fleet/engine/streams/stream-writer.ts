@@ -7,6 +7,8 @@
 import { backoffMs } from '../../../../core/structures/retry.ts';
 import type { Blobs } from '../../../../runtime/embedded/index.ts';
 import type { Attributes, StreamWrite } from '../core/index.ts';
+import type { Relay } from '../core/handlers/run-payload.ts';
+import { relayedBatch } from './relayed-batch.ts';
 import { staysInline, storePayload } from '../storage/payloads.ts';
 import type { FlowPort } from '../port.ts';
 
@@ -52,8 +54,8 @@ export class StreamWriters {
     return this.#byItem.get(item);
   }
 
-  open(item: string, blobs: Blobs = this.port.blobs): StreamWriter {
-    const writer = this.#byItem.get(item) ?? new StreamWriter(item, this, blobs);
+  open(item: string, blobs: Blobs = this.port.blobs, relay?: Relay): StreamWriter {
+    const writer = this.#byItem.get(item) ?? new StreamWriter(item, this, blobs, relay);
     if (this.#isClosed) writer.close();
     else this.#byItem.set(item, writer);
     return writer;
@@ -76,6 +78,7 @@ export class StreamWriter {
   readonly #item: string;
   readonly #writers: StreamWriters;
   readonly #blobs: Blobs;
+  readonly #relay: Relay | undefined;
   readonly #queue: Published[] = [];
   #chars = 0;
   #batches = 0;
@@ -85,8 +88,9 @@ export class StreamWriter {
   #isUrgent = false;
   #isClosed = false;
 
-  constructor(item: string, writers: StreamWriters, blobs: Blobs) {
+  constructor(item: string, writers: StreamWriters, blobs: Blobs, relay?: Relay) {
     this.#item = item;
+    this.#relay = relay;
     this.#blobs = blobs;
     this.#writers = writers;
   }
@@ -173,6 +177,8 @@ export class StreamWriter {
     const { port, send } = this.#writers;
     const entries = batch.flatMap(({ entry }) => entry ?? []);
     const text = `[${entries.join()}]`;
+    const relay = this.#relay;
+    const copy = relay === undefined ? null : relayedBatch(this.#item, relay, text);
     const status = batch.findLast((one) => one.status !== undefined)?.status;
     const attributes = batch.findLast((one) => one.attributes !== undefined)?.attributes;
     const parts = [...new Map(batch.flatMap(({ part }) => (part === undefined ? [] : [part])))];
@@ -186,8 +192,14 @@ export class StreamWriter {
     for (let failures = 0; !this.#isClosed; failures++) {
       try {
         const stored = staysInline(text) ? text : await storePayload(this.#blobs, text, 'a chunk');
-        const chars = Math.min(text.length, BATCH_CHARS_MAX) + (status?.length ?? 0);
-        return await send(this.#item, entries.length === 0 ? write : { ...write, batch: stored }, chars, () => notifySent(batch));
+        let request: StreamWrite = entries.length === 0 ? write : { ...write, batch: stored };
+        let chars = Math.min(text.length, BATCH_CHARS_MAX) + (status?.length ?? 0);
+        if (relay !== undefined && copy !== null) {
+          const storedCopy = staysInline(copy) ? copy : await storePayload(this.#blobs, copy, 'a chunk');
+          request = { ...request, relayed: { key: relay.key, partition: relay.partition, batch: storedCopy } };
+          chars += Math.min(copy.length, BATCH_CHARS_MAX);
+        }
+        return await send(this.#item, request, chars, () => notifySent(batch));
       } catch {
         // Retry below. The host itself reports why its storage fails.
       }

@@ -4,6 +4,9 @@
  * If the agent registers *compensations* (undo steps) with `ctx.onAbort`, its item is not removed at once. When its handler and
  * its callees have stopped, the handler is replayed to find the compensations and run them.
  *
+ * The cancellation of a chat's turn is a *stop*. An item with a *shield*, such as an approved tool that is running, continues with
+ * its callees until that ends, and is cancelled then. Its callers wait for it, so that the turn's stream has the outcome.
+ *
  * These fields of an item's record appear below:
  * - `caller` and `owner`: the item that called it. `caller` is set while that item waits for it in this partition. Otherwise
  * `owner` has its key.
@@ -19,11 +22,15 @@ import type { Context } from '../../../../../core/ports/index.ts';
 import type { Item } from '../items.ts';
 import type { Lifecycle } from '../lifecycle.ts';
 import { pickProgress } from '../retention/retained.ts';
-import type { Ending } from './steps.ts';
+import { type Ending, shieldMarker, type StepRequest } from './steps.ts';
+import { hasThreads } from '../threads.ts';
 import type { ColdEffects } from '../tables.ts';
 
 /** The table of the agents whose handlers have ever called `onAbort`. */
 export const COMPENSATING_TABLE = 'compensating';
+
+/** After this long, another cancellation of a stopped turn no longer spares its shielded work. */
+const STOP_GRACE_MS = 600_000;
 
 export class Cancellation {
   readonly #work: Lifecycle;
@@ -54,8 +61,11 @@ export class Cancellation {
   /** Cancels a message, or an input with all messages that it has caused. Returns 0 if none of them was open. */
   cancelInput(id: Id, context: Context, out: ColdEffects, by?: string): number {
     const { items, partition } = this.#work;
-    const count = this.cancel([...items.causedBy(id)], context, out);
-    const isOpenElsewhere = partition?.spans.cancel(id, out) === true;
+    const turns = items.forMessage(id).filter(({ record }) => hasThreads(this.#work.lines.get(record.agent)!.agent));
+    const isStop = turns.some(({ record: { stoppedAt = context.now } }) => context.now - stoppedAt < STOP_GRACE_MS);
+    // A stop follows only calls, because the other messages of the input may come from shielded work.
+    const count = this.cancel(isStop ? items.forMessage(id) : [...items.causedBy(id)], context, out, isStop);
+    const isOpenElsewhere = !isStop && partition?.spans.cancel(id, out) === true;
     if (count > 0 || isOpenElsewhere) {
       out.audit({ kind: 'decision', body: { message: id, cancelled: count, ...(by === undefined ? {} : { by }) } });
     }
@@ -63,14 +73,25 @@ export class Cancellation {
   }
 
   /** Cancels items and everything that they have called. Returns the number of items cancelled. */
-  cancel(items: Item[], context: Context, out: ColdEffects): number {
+  cancel(items: Item[], context: Context, out: ColdEffects, isStop = false): number {
     const work = this.#work;
+    const idle: Item[] = [];
     let count = 0;
     // Callees are appended to the list instead of cancelled recursively, because calls can be nested deeply.
     for (const item of items) {
       const { record, key } = item;
-      if (record.cancelled === true) continue;
+      if (record.cancelled === true) {
+        if (!isStop) this.#overrideStop(item, items, out);
+        continue;
+      }
       count += 1;
+      record.stoppedAt = isStop ? (record.stoppedAt ?? context.now) : undefined;
+      if (isStop && record.shields !== undefined) {
+        this.markStopping(item);
+        work.items.save(item);
+        continue;
+      }
+
       if (record.caller !== undefined) record.owner = record.caller.key;
       this.markCancelled(item);
       for (const callee of work.leaveCalls(item, undefined, out)) items.push(callee);
@@ -81,25 +102,58 @@ export class Cancellation {
       if (record.running) {
         out.cancel(key);
       } else if (isRemote) {
-        work.partition!.streams.send(record.remote!, { is: 'cancel-item', key }, out);
+        work.partition!.streams.send(record.remote!, { is: 'cancel-item', key, ...(isStop && { isStop }) }, out);
       } else {
         work.withdraw(item, context.now, out);
-        this.stopped(item, context, out);
+        if (isStop) idle.push(item);
+        else this.stopped(item, context, out);
         continue;
       }
-      // Report the cancellation at once to the callers that await the item. There are two exceptions, in which `end` reports it after the
-      // item has stopped: compensations will run, or another partition is waiting.
-      if (!this.compensates(record.agent) && record.origin === undefined) {
+      // Report the cancellation at once to the callers that await the item. Instead `end` reports it, after the item has stopped,
+      // if compensations will run, another partition is waiting, or shielded work may go on.
+      const mayGoOn = isStop && (isRemote || record.leftIn !== undefined);
+      if (!this.compensates(record.agent) && record.origin === undefined && !mayGoOn) {
         work.reportEnding(item, cancelledEnding(item), context, out);
       }
     }
+    // Callees first, so that a caller sees which of them go on.
+    for (const item of idle.toReversed()) this.stopped(item, context, out);
     return count;
+  }
+
+  /** Begins or ends a shield. A stop that has waited for it takes effect. */
+  shield(item: Item, { name, isOver }: Extract<StepRequest, { do: 'shield' }>, context: Context, out: ColdEffects): void {
+    const { record } = item;
+    const { shields: before = [] } = record;
+    if (!isOver && before.includes(name)) return;
+
+    const shields = isOver ? before.filter((other) => other !== name) : [...before, name];
+    record.shields = shields.length === 0 ? undefined : shields;
+    this.#work.items.append(item, { is: 'patched', name: shieldMarker(name, isOver) }, out);
+    if (record.shields === undefined && record.stoppedAt !== undefined) this.cancel([item], context, out, true);
+  }
+
+  /** Whether a stopped item was queued only to wait for its callees, and has no compensations to run. */
+  onlyAwaitedCallees({ record }: Item): boolean {
+    return record.compensating === true && record.stoppedAt !== undefined && !this.compensates(record.agent);
+  }
+
+  /** Passes a cancellation on to the work that a stop has spared. Local callees are appended to `items`. */
+  #overrideStop({ record, key }: Item, items: Item[], out: ColdEffects): void {
+    if (record.stoppedAt === undefined) return;
+    if (record.remote === undefined) items.push(...(this.#stopping.get(key) ?? []));
+    else this.#work.partition!.streams.send(record.remote, { is: 'cancel-item', key }, out);
   }
 
   /** Marks an item as cancelled. Also called when a cancelled item is loaded or retried. */
   markCancelled(item: Item): void {
-    const { owner } = item.record;
     item.record.cancelled = true;
+    this.markStopping(item);
+  }
+
+  /** Makes the item's caller wait for it. */
+  markStopping(item: Item): void {
+    const { owner } = item.record;
     if (owner !== undefined) this.#stopping.set(owner, (this.#stopping.get(owner) ?? new Set<Item>()).add(item));
   }
 
@@ -108,7 +162,8 @@ export class Cancellation {
     const work = this.#work;
     const { record } = item;
     const wasAwaitingApproval = record.log === undefined && work.approvals.isWaiting(record.agent, item.id);
-    if (record.run === undefined || wasAwaitingApproval || !this.compensates(record.agent)) {
+    const awaitsCallees = record.stoppedAt !== undefined && this.hasStoppingCallees(item);
+    if (record.run === undefined || wasAwaitingApproval || !(awaitsCallees || this.compensates(record.agent))) {
       return this.end(item, null, context, out);
     }
     // Queue a fresh attempt for the compensations: `from: 0` removes any retry delay.

@@ -38,7 +38,21 @@ export interface FlowMessage extends TraceContext {
    * and so has every message that they cause.
    */
   readonly workId?: string;
+  /** @internal Set for a sub-agent. */
+  readonly relay?: Relay;
 }
+
+/** Where a sub-agent's text and approval requests go: to the stream of the item `key`, under its tool call `call`. */
+export interface Relay {
+  readonly key: string;
+  readonly partition: number;
+  readonly call: string;
+  /** Set if a caller must not show text, as when a guardrail has yet to judge it. */
+  readonly hidesText?: true;
+}
+
+/** Without `key` and `partition`, it means the caller's own stream. */
+export type RelayRequest = Relay | Pick<Relay, 'call' | 'hidesText'>;
 
 /** The payload of the activity `flow.<agent>`. */
 export interface AgentPayload extends UnhashedPayload {

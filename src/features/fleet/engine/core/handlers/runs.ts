@@ -39,6 +39,7 @@ import {
   type Completed,
   type Suspended,
 } from './run-payload.ts';
+import { relayBatch } from './relay.ts';
 import { planRetry } from './retries.ts';
 import { type StateChange, stateOwner, States } from '../state.ts';
 import { EMITTED, errorInfo, type Failure, operationIdentity, type Report, type StoredError } from './steps.ts';
@@ -182,6 +183,7 @@ export class HandlerRuns {
       work.keyLimits.release(item, now, out);
       return work.suspend(item, 'suspended');
     }
+    if (work.cancellation.onlyAwaitedCallees(item)) return this.#finishCompensation(item, { said: [] }, context, out);
     if (message === null) return work.readMessage(item, out);
     if (record.awaitsCallees === true) record.awaitsCallees = undefined;
 
@@ -273,7 +275,11 @@ export class HandlerRuns {
     if (report.do === 'discard') return work.recovery.discardDeadLetter(report.letter, now, out);
 
     if (item === undefined) return;
-    if (report.do === 'write') return applyWrite(item, report, work.items, out);
+    if (report.do === 'write') {
+      const isNew = applyWrite(item, report, work.items, out);
+      if (isNew && report.relayed !== undefined) relayBatch(work, report.relayed, report.relayed.batch, out);
+      return;
+    }
     if (report.do === 'compensates') return work.cancellation.noteCompensation(item.record.agent, out);
     if (report.do === 'uses-database') {
       if (item.record.user !== undefined) traceUser(item.record.user, 'database', report.database, out);
@@ -345,6 +351,8 @@ export class HandlerRuns {
         return work.items.append(item, { is: 'blamed', positions: report.positions }, out);
       case 'patch':
         return work.items.append(item, { is: 'patched', name: report.name }, out);
+      case 'shield':
+        return work.cancellation.shield(item, report, context, out);
 
       case 'call':
         if (work.queueFor(item).agent.kind === 'once') this.#blockingCallers.add(item);

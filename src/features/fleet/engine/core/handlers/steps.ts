@@ -14,6 +14,7 @@ import type { Spend, SpendDetails } from '../limits/budgets.ts';
 import type { PendingCost } from '../limits/reservations.ts';
 import type { ErasureRequest } from '../retention/erasure-request.ts';
 import type { ExpiryRequest } from '../retention/expiry-request.ts';
+import type { Relay, RelayRequest } from './run-payload.ts';
 import type { Attributes, InputOptions } from '../input-options.ts';
 import type { StateChange } from '../state.ts';
 
@@ -149,6 +150,8 @@ export interface StreamWrite {
   /** Identifies the write, so that a repeat is ignored. */
   readonly token: string;
   readonly batch?: Json;
+  /** A sub-agent's copy of the batch, for its caller's stream. */
+  readonly relayed?: Pick<Relay, 'key' | 'partition'> & { readonly batch: Json };
   readonly status?: string;
   readonly attributes?: Attributes;
   /** The `wrote` entries to append. */
@@ -265,6 +268,7 @@ export type StepRequest =
       readonly isRepeated?: true;
       readonly type?: string;
       readonly to?: string;
+      readonly relay?: RelayRequest;
       readonly reserve?: Spend;
     })
   /** Asks whether the budgets allow the operation. If not, it is paused.  */
@@ -296,6 +300,8 @@ export type StepRequest =
   | (Operation & { readonly do: 'abandon'; readonly mayRepeat?: true })
   | { readonly do: 'blame'; readonly positions: readonly number[] }
   | { readonly do: 'patch'; readonly name: string }
+  /** Begins or ends work that the stop of a chat lets finish. */
+  | { readonly do: 'shield'; readonly name: string; readonly isOver: boolean }
   | {
       readonly do: 'spend';
       readonly spend: Spend;
@@ -358,6 +364,11 @@ export const COMPENSATIONS = 50_000_000;
 
 /** The position of the first compensation that an item of `ctx.map` has registered. */
 export const ITEM_COMPENSATIONS = 75_000_000;
+
+/** The marker in the step log that says that a shield has begun, or ended. */
+export function shieldMarker(name: string, isOver: boolean): string {
+  return `skein: shield ${name} ${isOver ? 'ended' : 'began'}`;
+}
 
 /** The same for the operations of one kind, name and tag in one item, or in the handler itself. */
 export function namesakeKey({ kind, name, tag, item }: Operation): string {

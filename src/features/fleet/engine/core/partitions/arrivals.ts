@@ -12,6 +12,7 @@
  * requests a signal with `want`, and sends back an unused one with `signal-returned`.
  */
 import type { Context } from '../../../../../core/ports/index.ts';
+import { relayBatch } from '../handlers/relay.ts';
 import { decodeMessageRecord } from '../items.ts';
 import type { Partition } from './partition.ts';
 import type { MessageTransfer, Transfer, TransferBatch, TransferReceipt } from './streams.ts';
@@ -77,8 +78,10 @@ export class Arrivals {
 
       case 'cancel-item': {
         const item = work.items.get(transfer.key);
-        return item === undefined ? undefined : void work.cancellation.cancel([item], context, out);
+        return item === undefined ? undefined : void work.cancellation.cancel([item], context, out, transfer.isStop);
       }
+      case 'relayed':
+        return relayBatch(work, { key: transfer.key, partition: this.#partition.number }, transfer.batch, out);
       case 'cancel':
         return void work.cancellation.cancelInput(transfer.id, context, out);
 

@@ -91,7 +91,10 @@ export type Transfer =
   | PermitTransfer
   | { readonly is: 'output'; readonly message: Json }
   | { readonly is: 'ended'; readonly key: string; readonly ending: Ending }
-  | { readonly is: 'cancel-item'; readonly key: string }
+  /** With `isStop`, shielded work finishes first. A node that does not know the field cancels it. */
+  | { readonly is: 'cancel-item'; readonly key: string; readonly isStop?: true }
+  /** What a sub-agent has written, for the stream of the item `key`. A node that does not know it drops it. */
+  | { readonly is: 'relayed'; readonly key: string; readonly batch: Json }
   /** The caller `owner` will not repeat any of its calls, so what is retained of its callees can be deleted. */
   | { readonly is: 'release-callees'; readonly owner: string; readonly input?: string }
   /** This and the following transfers track an input's work and signals across partitions. See `spans.ts`. */

@@ -74,12 +74,12 @@ export function attributePrefix(name: string, value: Attributes[string]): string
 
 /**
  * Applies a handler's write to the view. A write is sent again if its commit was reported as failed, so a write with the same
- * `token` as the last one is ignored.
+ * `token` as the last one is ignored, and returns false.
  */
-export function applyWrite(item: Item, write: StreamWrite, items: Items, out: Effects): void {
+export function applyWrite(item: Item, write: StreamWrite, items: Items, out: Effects): boolean {
   const { record } = item;
   const view = (record.view ??= { time: item.message?.time ?? record.at });
-  if (view.written === write.token) return;
+  if (view.written === write.token) return false;
   view.written = write.token;
   items.save(item);
   if (write.batch !== undefined) appendBatch(item, write.batch, out);
@@ -93,6 +93,14 @@ export function applyWrite(item: Item, write: StreamWrite, items: Items, out: Ef
     if (crashes?.log === log) record.crashes = { ...crashes, log: log + 1 };
     items.append(item, { is: 'wrote', at, count }, out);
   }
+  return true;
+}
+
+/** Appends what a sub-agent has written. */
+export function addRelayedBatch(item: Item, batch: Json, items: Items, out: Effects): void {
+  item.record.view ??= { time: item.message?.time ?? item.record.at };
+  items.save(item);
+  appendBatch(item, batch, out);
 }
 
 /** Replaces the attributes of an item that has a view. */
