@@ -217,6 +217,15 @@ export class ItemRecord {
   /** Under a `perKey` budget: what the item may still spend. If a step needs more than that, `wanted` is the step's amount. */
   declare allowance?: Amount | undefined;
   declare wanted?: Amount | undefined;
+  /** The accounts of its callers, which it spends from besides its own. See `payers.ts`. */
+  declare payers?: readonly string[] | undefined;
+}
+
+export interface Admission {
+  readonly ceiling: Spend | undefined;
+  /** The call sites of a step that states no cost. */
+  readonly sites: readonly string[];
+  spent: Amount;
 }
 
 export class Item {
@@ -231,6 +240,8 @@ export class Item {
   staged: Map<number, Json[]> | null = null;
   /** What its running steps have reserved from its allowance, by operation position. */
   declare reserved?: Map<number, Amount> | undefined;
+  /** The operations that the budgets have admitted in its current run, by position. */
+  declare admitted?: Map<number, Admission> | undefined;
   /** Whether a model call inside one of its running steps waits for a budget. */
   declare hasWaitingCall?: boolean;
   /** The error of a step without retry options that has failed in its current run. */

@@ -41,6 +41,7 @@ import type { StepLink } from './execution-types.ts';
 import { type FlowPort, readAll } from '../port.ts';
 import { Closers } from './closers.ts';
 import type { HandlerServices } from './context-services.ts';
+import { agentOfAccount, payingAgents } from '../core/limits/payers.ts';
 import { createAgentRuntime } from './run-handler.ts';
 import type { FlowServices, RunIo, SuspendedRun } from './run-services.ts';
 import { LetterUpkeep } from '../storage/letter-upkeep.ts';
@@ -106,6 +107,8 @@ type SharedServices = Omit<
   | 'suspended'
   | 'keep'
   | 'describeReservation'
+  | 'hasDollarBudget'
+  | 'readAdmission'
 >;
 
 type Listener = (index: number, entry: StepEntry) => void;
@@ -117,6 +120,7 @@ export class FlowActivities {
    */
   readonly signalContracts: Map<string, Contract> = new Map();
   readonly #port: FlowPort;
+  readonly #plans: ReadonlyMap<string, FlowAgent>;
   readonly #blobsFor: Hooks['blobsFor'];
   readonly #isolate: Hooks['isolate'];
   readonly #isHeld: Hooks['isHeld'];
@@ -183,6 +187,7 @@ export class FlowActivities {
     });
 
     this.#port = port;
+    this.#plans = new Map(agents.map(({ plan }) => [plan.name, plan]));
     this.#writers = new StreamWriters(port, (key, write, chars, onSend) => this.#send({ key, run: 0, ...write }, chars, onSend));
     this.#letters = new LetterUpkeep(port, (request) => this.#send({ key: '', run: 0, ...request }, 0));
     this.#blobsFor = hooks.blobsFor;
@@ -306,13 +311,16 @@ export class FlowActivities {
           run: thisRun,
         },
         runtime,
+        hasDollarBudget: runtime.hasDollarBudget || payload.payers?.some((payer) => this.#paysDollars(payer)) === true,
         trace,
         isCancelled: () => this.#cancelled.has(key) && payload.compensating === undefined,
         unstored: this.#unstoredResults(key),
         suspended: kept?.handler,
         keep: (handler) => this.#keepInMemory(key, handler, listener!),
         describeReservation: (id) => askFlow(this.#port, { ask: 'call-reservation', key, id }),
+        readAdmission: (at) => askFlow(this.#port, { ask: 'admission', key, at }),
         ...services,
+        ...(payload.payers && !isSystemAgent(plan.name) && this.#payersServices(plan, payload, hooks)),
       };
 
       const start = (): Promise<RunOutcome> =>
@@ -336,6 +344,23 @@ export class FlowActivities {
     };
     // The host may start it in the turn of whichever caller woke the host.
     return (payload, io) => inEmptyContext(() => activity(payload, io));
+  }
+
+  /** A message that was called is under the budgets of its callers too. */
+  #payersServices(
+    plan: FlowAgent,
+    payload: AgentPayload,
+    { confirmReservation: confirm }: Hooks,
+  ): Pick<FlowServices, 'hasBudget' | 'confirmReservation'> {
+    const plans = [plan, ...payingAgents(payload).flatMap((name) => this.#plans.get(name) ?? [])];
+    const confirmReservation =
+      confirm && (async (ceiling?: Spend) => (await Promise.all(plans.map((one) => confirm(one, ceiling)))).every(Boolean));
+    return { hasBudget: true, confirmReservation };
+  }
+
+  #paysDollars(payer: string): boolean {
+    const plan = this.#plans.get(agentOfAccount(payer));
+    return (payer === plan?.name ? plan.budget : plan?.perKey?.budget)?.usd !== undefined;
   }
 
   #keepInMemory(key: string, handler: SuspendedRun, listener: Listener): void {

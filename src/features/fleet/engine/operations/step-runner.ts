@@ -18,6 +18,7 @@ import {
   TimeoutError,
 } from '../../../../core/kernel/index.ts';
 import { referencedBlob } from '../../../../core/protocol/index.ts';
+import { backoffMs } from '../../../../core/structures/retry.ts';
 import type { Step, StepOptions } from '../definition/context.ts';
 import {
   type AgentPayload,
@@ -30,7 +31,7 @@ import {
   type StoredError,
 } from '../core/index.ts';
 import type { BudgetRequest } from '../core/handlers/steps.ts';
-import type { CallEstimate } from '../core/limits/budgets.ts';
+import type { CallEstimate, Spend } from '../core/limits/budgets.ts';
 import { type SettleCall, StepBudget } from './step-budget.ts';
 import type { BeginOperation } from '../execution/execution-types.ts';
 import type { Execution } from '../execution/execution.ts';
@@ -54,6 +55,8 @@ import {
 const TIMEOUT_MS = 600_000;
 const LEDGER_CHARS_MAX = 4_096; // for the result of one step
 const LEDGER_RESULTS_MAX = 32;
+const CLAIM_POLL_MS = 5;
+const CLAIM_POLL_MS_MAX = 250;
 const CONTENDED_MS = 200; // the longest random pause after another node has reserved the same part of a budget
 // A step that runs this long gets a note; a quicker step appears in the timeline when it ends, and costs no further commit.
 const NOTED_AFTER_MS = 1_000;
@@ -223,17 +226,28 @@ export class StepRunner {
 
   /**
    * Asks the actor whether the budgets allow the operation to start, and resolves with the answer. The actor refuses by pausing
-   * or failing the operation in the step log. In a cluster, a reservation must also be confirmed against those of other nodes.
+   * or failing the operation in the step log. In a cluster, the actor may first have to ask another partition, and a reservation must
+   * be confirmed against those of other nodes.
    */
   async admit(operation: Operation, request: BudgetRequest = {}): Promise<boolean> {
     const { execution, environment } = this.#options;
     const pauses = (): number => execution.log.operations.get(operation.at)?.pauses ?? 0;
     const before = pauses();
-    await execution.send({ do: 'admit', ...operation, ...request });
-    if (execution.isAbandoned(operation.at)) return false;
-    if (execution.isOver || pauses() > before || execution.log.operations.get(operation.at)?.state === 'ended') return false;
-    const { reserve, ceiling } = request;
-    if ((reserve ?? ceiling) === undefined || (await environment().flow?.confirmReservation?.(ceiling)) !== false) {
+    let ceiling: Spend | undefined;
+    for (let polls = 0; ; polls++) {
+      await execution.send({ do: 'admit', ...operation, ...request });
+      if (execution.isAbandoned(operation.at)) return false;
+      if (execution.isOver || pauses() > before || execution.log.operations.get(operation.at)?.state === 'ended') return false;
+      const { flow, io } = environment();
+      if (flow?.confirmReservation === undefined) return true;
+      const admission = await flow.readAdmission(operation.at);
+      ceiling = admission?.ceiling;
+      if (admission !== null) break;
+      if (io.signal.aborted) return false;
+      await new Promise<void>((resolve) => void environment().pause(backoffMs(polls, CLAIM_POLL_MS, CLAIM_POLL_MS_MAX), resolve));
+    }
+
+    if ((request.reserve ?? ceiling) === undefined || (await environment().flow?.confirmReservation?.(ceiling)) !== false) {
       return !execution.isOver;
     }
     void execution.send({ do: 'pause', ...operation, ms: Math.ceil(Math.random() * CONTENDED_MS) });
@@ -328,17 +342,26 @@ export class StepRunner {
     const { execution, payload } = this.#options;
     const id = `${payload.run}-${(this.#attemptCount += 1)}`;
     // An exhausted budget would never let a suspended step continue, so an optional one reserves inside its function.
-    if (plan.isOptional === true) return new StepBudget(id, false, execution, environment);
+    if (plan.isOptional === true) return new StepBudget(id, 'nothing', execution, environment);
 
     const { reserve } = plan;
     const { ceiling, expected = reserve, details = {} } = plan.estimate?.() ?? {};
+    const stated = reserve === undefined ? ceiling && { ceiling } : { reserve };
+    const pending = { id, expected: expected ?? {}, details };
     // A metered agent commits its spending while it works.
-    const pending = environment.flow?.plan.isMetered === true ? undefined : expected && { id, expected, details };
-    const budget = new StepBudget(id, pending !== undefined, execution, environment);
-    const amount = reserve === undefined ? ceiling && { ceiling } : { reserve };
-    if (await this.admit(operation, { ...amount, ...(pending && { pending }) })) return budget;
+    const isMetered = environment.flow?.plan.isMetered === true;
+    const request = isMetered ? stated : { ...(stated ?? { sites: this.#hashSites(plan) }), pending };
+    const budget = new StepBudget(id, isMetered ? 'nothing' : stated ? 'stated' : 'usual', execution, environment);
+    if (await this.admit(operation, request)) return budget;
     budget.end(false);
     return null;
+  }
+
+  /** See `site-costs.ts`. The steps of all tools have the same function. */
+  #hashSites({ name, run }: StepPlan): string[] {
+    const { tool } = this.#options.execution.items;
+    const sites = name === tool?.stepName ? [`tool ${tool.name}`] : [`name ${name}`, `code ${String(run)}`];
+    return sites.map((site) => sha256Hex(site).slice(0, 16));
   }
 
   /** Runs one attempt of a step. It then sends the actor the result, the error, or the pause before the next attempt. */
