@@ -1,4 +1,5 @@
 // A sub-agent is part of its caller's turn: on the page, in its approvals, and when the user stops it.
+import { once } from 'node:events';
 import { agentTool, chatStore } from 'skein/ai-sdk';
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
 import { describe, expect, it } from 'vitest';
@@ -38,7 +39,9 @@ function slowRefund() {
   const done = [];
   const execute = async (_, ctx) => {
     await ctx.step('book', () => void done.push('booked'));
-    await ctx.step('wait', () => gate.promise);
+    await ctx.step('wait', ({ signal }) =>
+      Promise.race([gate.promise, once(signal, 'abort').then(() => signal.throwIfAborted())]),
+    );
     await ctx.sleep(10);
     await ctx.step('pay', () => void done.push('paid'));
     return 'refunded';
@@ -215,6 +218,21 @@ describe('a sub-agent', () => {
     expect(await approve(pendingApprovalId(ada).replace(ada.lastMessage.id, bo.lastMessage.id))).toBe(409);
     expect(await approve(`${bo.lastMessage.id}-1`)).toBe(409);
     expect(paid).toEqual([]);
+  });
+
+  it("tells the page when it waits for its caller's budget", async () => {
+    const { url } = await modelServer(team);
+    const billing = agent('billing', { offers: [Billing] }, async (_, ctx) => {
+      for (const name of ['first', 'second']) await ctx.step(name, () => ctx.spend({ usd: 2 }), { reserve: { usd: 0.5 } });
+      return 'done';
+    });
+    const support = sdk.supervisor(url, { billing: [billing] }, { perKey: { budget: { usd: 1 } } });
+    const web = site(await opened(fleet({ name: 'shop', agents: [support, billing] })));
+    const notices = [];
+    const sent = (await web.page('a', { onData: ({ data }) => notices.push(data) })).sendMessage({ text: 'refund A' });
+    await expect.poll(() => notices, POLLING).toMatchObject([{ reason: 'budget' }]);
+    await stop(web);
+    await sent;
   });
 
   it('asks on the page although it writes no text, with stream: false', async () => {

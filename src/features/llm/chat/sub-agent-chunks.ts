@@ -2,7 +2,7 @@
  * Converts what sub-agents have written into UI chunks of their caller's current model step: their text, and their tool calls
  * that ask for approval. Several may write at once, so each has a text block of its own.
  */
-import type { SubAgentEvent } from '../../fleet/engine/streams/relayed-batch.ts';
+import type { SubAgentEvent } from '../../fleet/engine/core/handlers/relay.ts';
 import type { UiChunk, UiPart } from './ui-chunks.ts';
 
 /** Starts the id of each of their text blocks. */
@@ -44,6 +44,9 @@ export class SubAgentChunks {
   readonly #openCalls = new Map<string, string>();
   /** The ids of the shown requests without a decision. A reader that looks ahead passes a decision twice. */
   readonly #undecided = new Set<unknown>();
+
+  /** The ids of the sub-agents' messages under the caller's unfinished tool calls, each with its call. */
+  readonly messages: Map<string, string> = new Map();
 
   /** Converts a piece of text. */
   text({ call, agent, id: writer, part }: SubAgentEvent, delta: string): UiChunk[] {
@@ -95,6 +98,7 @@ export class SubAgentChunks {
   /** Closes what is open under the caller's tool call `call`, or under all. */
   end(errorText: string, call?: string): UiChunk[] {
     const chunks = this.#endBlocks((block) => block.call === (call ?? block.call));
+    for (const [id, outer] of this.messages) if (outer === (call ?? outer)) this.messages.delete(id);
     for (const [toolCallId, outer] of this.#openCalls) {
       if (outer !== (call ?? outer)) continue;
       this.#openCalls.delete(toolCallId);

@@ -5,7 +5,7 @@
  */
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import type { ChunkEvent, StreamEvent, StreamOptions } from '../../fleet/engine/streams/stream-events.ts';
-import { awaitedSignals, type Conversation } from './conversation.ts';
+import { awaitedSignals, type Conversation, type TurnInfo, undefinedIfMissing } from './conversation.ts';
 import { forInstalledPage } from './page-protocol.ts';
 import { readSubAgentEvent } from './sub-agent-chunks.ts';
 import { REFUSAL_PART, type UiChunk, UiChunks } from './ui-chunks.ts';
@@ -44,7 +44,8 @@ export interface PostedOutputs {
 
 export function turnResponse(conversation: Conversation, reading: TurnReading, isEnded = false): Response {
   const closed = new AbortController();
-  const batches = (isEnded ? endedTurn : liveTurn)(conversation, reading, closed.signal);
+  const ui = new UiChunks();
+  const batches = isEnded ? endedTurn(conversation, reading) : liveTurn(conversation, reading, ui, closed.signal);
   const read = eventReader(forInstalledPage(batches));
   let keepAlive: NodeJS.Timeout;
   let notices: WaitNotices;
@@ -58,7 +59,7 @@ export function turnResponse(conversation: Conversation, reading: TurnReading, i
       const ping = (): unknown => controller.desiredSize! > 0 && controller.enqueue(encoder.encode(':\n\n'));
       keepAlive = setInterval(ping, KEEP_ALIVE_MS).unref();
       notices = new WaitNotices(
-        () => conversation.fleet.describe(reading.turnId),
+        () => findWaits(conversation, [reading.turnId, ...ui.subAgentIds]),
         (event) => controller.enqueue(encoder.encode(event)),
       );
     },
@@ -80,6 +81,11 @@ export function turnResponse(conversation: Conversation, reading: TurnReading, i
     },
   });
   return new Response(body, { headers: HEADERS });
+}
+
+async function findWaits({ fleet }: Conversation, ids: readonly string[]): Promise<TurnInfo['waitsFor']> {
+  const messages = await Promise.all(ids.map((id) => fleet.describe(id).catch(undefinedIfMissing)));
+  return messages.flatMap((message) => message?.waitsFor ?? []);
 }
 
 /**
@@ -118,11 +124,15 @@ async function* endedTurn(conversation: Conversation, { turnId }: TurnReading): 
  * Follows the stream of a running turn and yields its chunks, until the turn ends or waits for the page. The chunks that the page
  * already has are skipped.
  */
-async function* liveTurn(conversation: Conversation, reading: TurnReading, signal: AbortSignal): AsyncGenerator<UiChunk[]> {
+async function* liveTurn(
+  conversation: Conversation,
+  reading: TurnReading,
+  ui: UiChunks,
+  signal: AbortSignal,
+): AsyncGenerator<UiChunk[]> {
   const { turnId, after, posted } = reading;
   const start = { type: 'start', messageId: turnId };
   yield [start];
-  const ui = new UiChunks();
   const events = conversation.fleet.stream(turnId, { signal })[Symbol.asyncIterator]();
   let isSkipping = after !== undefined || posted !== undefined;
   let steps = 0;

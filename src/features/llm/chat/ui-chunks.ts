@@ -7,7 +7,7 @@
  * `UiPart` is unrelated to stream parts: it is a piece of the message that the page displays.
  */
 import { isPlainObject, setField } from '../../../core/kernel/index.ts';
-import type { SubAgentEvent } from '../../fleet/engine/streams/relayed-batch.ts';
+import type { SubAgentEvent } from '../../fleet/engine/core/handlers/relay.ts';
 import { readSubAgentEvent, RETRACTION, type Retraction, SubAgentChunks } from './sub-agent-chunks.ts';
 
 /** The type of the chunk that ends the answer of a refused turn. The page gets it as a part. */
@@ -64,6 +64,11 @@ export class UiChunks {
   /** The chunks of the current model step, which a page gets again if a sub-agent retracts its text. */
   #step: UiChunk[] = [];
 
+  /** The messages of the sub-agents that may still be working. */
+  get subAgentIds(): string[] {
+    return [...this.#subAgents.messages.keys()];
+  }
+
   /** The signals of the client tools, if nothing else in the current model step is left to do. */
   get awaitedSignals(): string[] {
     const signals = [...this.#clientCalls.values()].flatMap(({ signal }) => signal ?? []);
@@ -95,6 +100,7 @@ export class UiChunks {
   #subAgentChunk(event: SubAgentEvent): UiChunk[] {
     const { call, data } = event;
     if (!this.#openCalls.has(call)) return [];
+    this.#subAgents.messages.set(event.id, call);
     if (typeof data === 'string') return this.#subAgents.text(event, data);
     if (data === undefined) {
       const ids = this.#subAgents.discard(event);

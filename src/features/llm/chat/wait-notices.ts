@@ -1,5 +1,5 @@
 /**
- * Tells a page that its turn waits for a budget or a `perKey` limit. Such a turn may not have started, and then cannot write to
+ * Tells a page that its turn, or one of its sub-agents, waits for a budget or a `perKey` limit. Such a turn may not have started, and then cannot write to
  * its stream, so a response that is silent asks the fleet for the reason.
  */
 import { backoffMs } from '../../../core/structures/retry.ts';
@@ -9,14 +9,16 @@ const POLL_MS = 1_000;
 const POLL_MS_MAX = 8_000;
 const NOT_WAITING = formatNotice(null);
 
+type Waits = TurnInfo['waitsFor'];
+
 export class WaitNotices {
-  readonly #describe: () => Promise<TurnInfo>;
+  readonly #describe: () => Promise<Waits>;
   readonly #send: (event: string) => void;
   #timer: NodeJS.Timeout | null = null;
   #shown = NOT_WAITING;
   #isSilent = true;
 
-  constructor(describe: () => Promise<TurnInfo>, send: (event: string) => void) {
+  constructor(describe: () => Promise<Waits>, send: (event: string) => void) {
     this.#describe = describe;
     this.#send = send;
     this.#schedule(0);
@@ -39,10 +41,10 @@ export class WaitNotices {
 
   async #check(polls: number): Promise<void> {
     // The stream itself reports a fleet that cannot be reached.
-    const turn = this.#isSilent ? await this.#describe().catch(() => null) : null;
+    const waits = this.#isSilent ? await this.#describe().catch(() => null) : null;
     if (this.#timer === null) return;
-    if (turn !== null && this.#isSilent) {
-      const wait = turn.waitsFor.find(({ kind }) => kind === 'budget') ?? turn.waitsFor.find(({ kind }) => kind === 'limit');
+    if (waits !== null && this.#isSilent) {
+      const wait = waits.find(({ kind }) => kind === 'budget') ?? waits.find(({ kind }) => kind === 'limit');
       this.#show(formatNotice(wait === undefined ? null : { reason: wait.kind, until: wait.until }));
     }
     this.#schedule(this.#isSilent ? polls + 1 : 0);

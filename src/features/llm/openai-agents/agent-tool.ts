@@ -1,5 +1,5 @@
 /** A tool of the OpenAI Agents SDK that calls another agent of the fleet. */
-import type { FunctionTool } from '@openai/agents';
+import type { FunctionTool, ToolInputParameters } from '@openai/agents';
 import { checkArgument, errorMessage, is } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { Agent } from '../../fleet/engine/definition/agent.ts';
@@ -15,7 +15,10 @@ import { sdk } from './sdk.ts';
  * @example
  * const tools = [agentTool(billing, { description: 'Answers questions about invoices, and refunds orders' })];
  */
-export function agentTool(agent: Agent | Contract, options: AgentToolOptions & { readonly name?: string }): FunctionTool {
+export function agentTool(
+  agent: Agent | Contract,
+  options: AgentToolOptions & { readonly name?: string },
+): FunctionTool<unknown, ToolInputParameters> {
   checkArgument('agentTool', 'options', options, is.object);
   const { name: givenName, ...own } = options;
   checkArgument('agentTool', 'name', givenName, is.optional(is.text));
@@ -29,5 +32,5 @@ export function agentTool(agent: Agent | Contract, options: AgentToolOptions & {
     // The SDK's default hides the cause, and tells the model to try again.
     errorFunction: (_, error) => `An error occurred while running the tool: ${errorMessage(error)}`,
   });
-  return Object.assign(tool, { [CALLS_AGENT]: true });
+  return Object.assign(tool as FunctionTool<unknown, ToolInputParameters>, { [CALLS_AGENT]: true });
 }

@@ -14,7 +14,7 @@ import { inheritedPayers } from '../limits/payers.ts';
 import { placementAgent } from '../partitions/layout.ts';
 import type { MessageRequests } from './message-requests.ts';
 import type { offerersByType } from '../plan.ts';
-import { relayTo } from './relay.ts';
+import { announceSubAgent, relayTo } from './relay.ts';
 import { handlerFailure } from '../recovery.ts';
 import {
   type Ending,
@@ -102,6 +102,7 @@ export class CallDispatcher {
         kind === 'call'
           ? { key: caller.key, at, ...(name !== type && { name }), ...(reserve && { reserve }) }
           : { key: caller.key, at, index };
+      if (fields.relay !== undefined) announceSubAgent(this.#work, callee, fields.relay, out);
       if (openCallee === undefined && caller.record.priority !== undefined) callee.record.priority = caller.record.priority;
       if (payers !== undefined) callee.record.payers = payers;
       const placedWithAgent = placementAgent(this.#work.queueFor(callee).agent, type, data);
