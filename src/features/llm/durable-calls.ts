@@ -22,7 +22,7 @@ import {
 } from '../fleet/engine/definition/usage.ts';
 import { messageRole } from '../fleet/engine/streams/model-messages.ts';
 import { FOR_CALLER } from '../fleet/engine/streams/relayed-batch.ts';
-import type { RelayRequest } from '../fleet/engine/core/handlers/run-payload.ts';
+import type { RelayRequest } from '../fleet/engine/core/handlers/steps.ts';
 import type { CallEstimate } from '../fleet/engine/core/limits/budgets.ts';
 import { CallEstimator } from '../fleet/engine/spending/call-estimates.ts';
 import { currentObserver, unobserved, type UsageAccount } from '../fleet/engine/spending/observed-calls.ts';

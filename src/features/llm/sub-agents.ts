@@ -2,7 +2,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { checkArgument, checkOptions, InvalidOptionError, is, SkeinError } from '../../core/kernel/index.ts';
 import { type Contract, isContract } from '../../core/protocol/index.ts';
-import type { RelayRequest } from '../fleet/engine/core/handlers/run-payload.ts';
+import type { RelayRequest } from '../fleet/engine/core/handlers/steps.ts';
 import { threadMode } from '../fleet/engine/core/threads.ts';
 import type { Agent } from '../fleet/engine/definition/agent.ts';
 import type { AgentContext } from '../fleet/engine/definition/context.ts';

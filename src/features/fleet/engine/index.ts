@@ -126,7 +126,7 @@ export {
   hasMarker,
   operationsAhead,
 } from './execution/run-log.ts';
-export { currentBranch, skeinPartRoot } from './execution/call-sites.ts';
+export { currentBranch, endOfMicrotasks, skeinPartRoot } from './execution/call-sites.ts';
 export { RunningSteps } from './operations/running-steps.ts';
 export { awaitOwnIo } from './execution/context-services.ts';
 export { findRethrown } from './execution/failed-operations.ts';
@@ -208,6 +208,7 @@ export type { UserMemory } from './operations/user-memory.ts';
 export type { EmitOptions } from './client/send-options.ts';
 export type { PostgresClient, PostgresPool } from './transactions/types.ts';
 export { failRunningStep, noteStepInput, reserveInStep, hasRefusedOperation, runningStep } from './operations/step-runner.ts';
+export { FOR_CALLER } from './streams/relayed-batch.ts';
 export { Withdrawal } from './streams/publisher.ts';
 export type {
   ActCounts,

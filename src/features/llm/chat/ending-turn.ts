@@ -1,13 +1,18 @@
 /** Waits for a turn that a new message has stopped. An approved tool finishes first, and may ask for further approvals. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { Flow } from '../../fleet/engine/flow.ts';
 import { isAskedByTool } from '../durable-calls.ts';
-import type { ChatFleet } from './conversation.ts';
 
 const POLL_MS = 1_000;
 const COMMENT = 'The user has sent a new message instead.';
 
 /** Resolves like `ended`. Meanwhile it rejects the turn's requests in the name of `by`, because the page no longer shows them. */
-export async function rejectingApprovals<T>(fleet: ChatFleet, turnId: string, by: string, ended: Promise<T>): Promise<T> {
+export async function rejectingApprovals<T>(
+  fleet: Pick<Flow, 'approvals' | 'reject'>,
+  turnId: string,
+  by: string,
+  ended: Promise<T>,
+): Promise<T> {
   const hasEnded = ended.then(() => true);
   while (!(await Promise.race([hasEnded, sleep(POLL_MS, false, { ref: false })]))) {
     const requests = (await fleet.approvals()).filter((request) => request.correlation === turnId && isAskedByTool(request));

@@ -3,7 +3,7 @@
  * that ask for approval. Several may write at once, so each has a text block of its own.
  */
 import type { SubAgentEvent } from '../../fleet/engine/core/handlers/relay.ts';
-import type { UiChunk, UiPart } from './ui-chunks.ts';
+import type { UiChunk, UiPart } from './ui-types.ts';
 
 /** Starts the id of each of their text blocks. */
 export const SUB_AGENT_BLOCK = 'agent-';

@@ -9,21 +9,12 @@
 import { isPlainObject, setField } from '../../../core/kernel/index.ts';
 import type { SubAgentEvent } from '../../fleet/engine/core/handlers/relay.ts';
 import { readSubAgentEvent, RETRACTION, type Retraction, SubAgentChunks } from './sub-agent-chunks.ts';
+import type { UiChunk, UiPart } from './ui-types.ts';
+
+export type { UiChunk, UiPart };
 
 /** The type of the chunk that ends the answer of a refused turn. The page gets it as a part. */
 export const REFUSAL_PART = 'data-refusal';
-
-export interface UiChunk {
-  readonly type: string;
-  readonly id?: string;
-  readonly delta?: string;
-  readonly text?: string;
-  readonly toolCallId?: string;
-  readonly toolName?: string;
-  readonly approvalId?: string;
-  readonly reason?: string;
-  readonly [field: string]: unknown;
-}
 
 /** The type of the chunks that store the files of the user's message. */
 export const FILE_PIECE = 'user-file';
@@ -252,8 +243,6 @@ export function withoutRetracted(chunks: readonly UiChunk[]): UiChunk[] {
 function withoutBlocks(chunks: readonly UiChunk[], ids: readonly string[]): UiChunk[] {
   return chunks.filter(({ type, id = '' }) => !(type.startsWith('text-') && ids.includes(id)));
 }
-
-export type UiPart = Record<string, unknown> & { type: string; text?: string; state?: string };
 
 /** The parts of the message that a page builds from these chunks. */
 export function buildUiParts(chunks: readonly UiChunk[]): UiPart[] {

@@ -71,7 +71,8 @@ export {
 } from './canary.ts';
 export { type Advance, AdvanceIntent } from './canary-releases.ts';
 export { listNames } from './reports/leftovers.ts';
-export type { Leftovers, MessageRequest, SignalState } from './handlers/steps.ts';
+export type { Leftovers, MessageRequest, Relay, RelayRequest, SignalState } from './handlers/steps.ts';
+export { encodeSubAgentEvents, type SubAgentEvent } from './handlers/relay.ts';
 export { EVENT_TABLE, type FlowEvent } from './reports/events.ts';
 export { type FlowQueries, FlowActor } from './flow-actor.ts';
 export { ITEM_TABLE, type ItemRecord, decodeMessageRecord, PAYLOAD_TABLE } from './items.ts';
@@ -194,6 +195,7 @@ export {
   type Report,
   STEP_TABLE,
   type ModelNote,
+  shieldMarker,
   type StepEntry,
   type StepNote,
   type StepRequest,

@@ -7,7 +7,6 @@ import type { AgentContext, AgentRuntime } from '../definition/context.ts';
 import type { FlowAgent } from '../core/index.ts';
 import type { MapItem } from '../operations/map-items.ts';
 import type { Meter } from '../operations/meter.ts';
-import type { BeginShield } from '../operations/shields.ts';
 import type { UserMemory } from '../operations/user-memory.ts';
 import type { ReadThreads } from '../storage/thread-queries.ts';
 import type { Closers } from './closers.ts';
@@ -25,6 +24,12 @@ export interface HandlerServices {
 
 /** Adds a task that runs after the handler has returned. The message's completion waits for it, and a replay skips it. */
 export type BeforeCommit = (task: () => Promise<void>) => void;
+
+/**
+ * Begins the shield `name`, which must be the same in each replay, and returns the function that ends it. Without `isNeeded`, it
+ * only continues one that an earlier run has begun. Returns undefined if there is nothing to end.
+ */
+export type BeginShield = (name: string, isNeeded: boolean) => (() => void) | undefined;
 
 export interface AgentServices {
   /** Undefined if the agent is tested without a fleet. */

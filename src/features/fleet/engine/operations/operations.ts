@@ -49,7 +49,7 @@ import { authorizationName, type Decision, DECISION, type DecisionOptions } from
 import { acceptDeliveryOptions, type DeliveryOptions } from '../client/send-options.ts';
 import { type StepFunction, StepRunner, type StepRunnerOptions } from './step-runner.ts';
 import { decodeValue } from '../storage/values.ts';
-import type { RelayRequest } from '../core/handlers/run-payload.ts';
+import type { RelayRequest } from '../core/handlers/steps.ts';
 import { MESH_TYPE } from '../core/plan.ts';
 import { type CausedWork, deriveWorkId } from '../execution/work-ids.ts';
 

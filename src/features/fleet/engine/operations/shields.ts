@@ -4,15 +4,10 @@
  */
 import { shieldMarker } from '../core/handlers/steps.ts';
 import { endOfMicrotasks } from '../execution/call-sites.ts';
+import type { BeginShield } from '../execution/context-services.ts';
 import type { Execution } from '../execution/execution.ts';
 import type { Publisher } from '../streams/publisher.ts';
 import type { StepRunner } from './step-runner.ts';
-
-/**
- * Begins the shield `name`, which must be the same in each replay, and returns the function that ends it. Without `isNeeded`, it
- * only continues one that an earlier run has begun. Returns undefined if there is nothing to end.
- */
-export type BeginShield = (name: string, isNeeded: boolean) => (() => void) | undefined;
 
 export function shields(execution: Execution, publisher: Publisher, steps: StepRunner): BeginShield {
   return (name, isNeeded) => {

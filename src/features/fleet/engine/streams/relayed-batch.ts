@@ -1,7 +1,7 @@
 /** Builds the copy of a sub-agent's batch for its caller's stream. It has the text, and the chunks that are marked for the caller. */
 import { getField } from '../../../../core/kernel/index.ts';
 import { encodeSubAgentEvents, type SubAgentEvent } from '../core/handlers/relay.ts';
-import type { Relay } from '../core/handlers/run-payload.ts';
+import type { Relay } from '../core/handlers/steps.ts';
 import type { StreamEntry } from '../core/index.ts';
 
 /** The field that marks a chunk for the caller. */

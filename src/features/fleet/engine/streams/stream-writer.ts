@@ -7,7 +7,7 @@
 import { backoffMs } from '../../../../core/structures/retry.ts';
 import type { Blobs } from '../../../../runtime/embedded/index.ts';
 import type { Attributes, StreamWrite } from '../core/index.ts';
-import type { Relay } from '../core/handlers/run-payload.ts';
+import type { Relay } from '../core/handlers/steps.ts';
 import { relayedBatch } from './relayed-batch.ts';
 import { staysInline, storePayload } from '../storage/payloads.ts';
 import type { FlowPort } from '../port.ts';

@@ -7,7 +7,7 @@ import type { Item } from '../items.ts';
 import type { Lifecycle } from '../lifecycle.ts';
 import { addRelayedBatch } from '../reports/views.ts';
 import type { Effects } from '../tables.ts';
-import type { Relay, RelayRequest } from './run-payload.ts';
+import type { Relay, RelayRequest } from './steps.ts';
 
 type RelayHost = Pick<Lifecycle, 'partition' | 'items'>;
 

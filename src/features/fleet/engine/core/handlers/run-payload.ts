@@ -13,7 +13,7 @@ import type { ApprovalState } from '../approval-decision.ts';
 import type { Attributes } from '../input-options.ts';
 import { BROKER_AGENT, type FlowAgent } from '../plan.ts';
 import type { StateChange, StatePart } from '../state.ts';
-import type { Leftovers, Operation, StepEntry, UnreportedCalls } from './steps.ts';
+import type { Leftovers, Operation, Relay, StepEntry, UnreportedCalls } from './steps.ts';
 
 /** A message in a flow. */
 export interface FlowMessage extends TraceContext {
@@ -41,18 +41,6 @@ export interface FlowMessage extends TraceContext {
   /** @internal Set for a sub-agent. */
   readonly relay?: Relay;
 }
-
-/** Where a sub-agent's text and approval requests go: to the stream of the item `key`, under its tool call `call`. */
-export interface Relay {
-  readonly key: string;
-  readonly partition: number;
-  readonly call: string;
-  /** Set if a caller must not show text, as when a guardrail has yet to judge it. */
-  readonly hidesText?: true;
-}
-
-/** Without `key` and `partition`, it means the caller's own stream. */
-export type RelayRequest = Relay | Pick<Relay, 'call' | 'hidesText'>;
 
 /** The payload of the activity `flow.<agent>`. */
 export interface AgentPayload extends UnhashedPayload {

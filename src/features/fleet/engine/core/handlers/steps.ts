@@ -14,7 +14,6 @@ import type { Spend, SpendDetails } from '../limits/budgets.ts';
 import type { PendingCost } from '../limits/reservations.ts';
 import type { ErasureRequest } from '../retention/erasure-request.ts';
 import type { ExpiryRequest } from '../retention/expiry-request.ts';
-import type { Relay, RelayRequest } from './run-payload.ts';
 import type { Attributes, InputOptions } from '../input-options.ts';
 import type { StateChange } from '../state.ts';
 
@@ -133,6 +132,18 @@ export type StepEntry =
   | { readonly is: 'wrote'; readonly at: number; readonly count: number | null }
   /** The marker of `ctx.patched`. */
   | { readonly is: 'patched'; readonly name: string };
+
+/** Where a sub-agent's text and approval requests go: to the stream of the item `key`, under its tool call `call`. */
+export interface Relay {
+  readonly key: string;
+  readonly partition: number;
+  readonly call: string;
+  /** Set if a caller must not show text, as when a guardrail has yet to judge it. */
+  readonly hidesText?: true;
+}
+
+/** Without `key` and `partition`, it means the caller's own stream. */
+export type RelayRequest = Relay | Pick<Relay, 'call' | 'hidesText'>;
 
 /** One callee of a `call` or `callAll` that is made again, or that has a work id. */
 export interface RepeatedCall {
