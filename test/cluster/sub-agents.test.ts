@@ -54,6 +54,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, sub-agents', { timeout: 
   it('keep each of 20 users within their limit through the kill of a node', async () => {
     const cluster = await servers.create({ leaseMs: 8000 });
     const options = { ...cluster.settings, node: 'killed', home: cluster.homeOf('killed') };
-    await expectUsersWithinLimits(options, (desk) => cluster.open(desk));
+    // Each partition reserves much for an agent's calls until its model has answered there, so not all eight may start at once.
+    await expectUsersWithinLimits(options, (desk) => cluster.open(desk), 2);
   });
 });

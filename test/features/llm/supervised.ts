@@ -29,8 +29,8 @@ async function meteredProvider() {
   return Object.assign(meter, { url });
 }
 
-/** `options` opens the fleet in the process that is killed, and `open` opens it again. */
-export async function expectUsersWithinLimits(options, open) {
+/** `options` opens the fleet in the process that is killed, and `open` opens it again. The kill waits for `parallel` calls of one user. */
+export async function expectUsersWithinLimits(options, open, parallel = TOPICS.length) {
   const meter = await meteredProvider();
   const program = join(import.meta.dirname, 'supervised-fleet.ts');
   const child = spawn(process.execPath, [program, JSON.stringify([meter.url, options])], {
@@ -38,7 +38,7 @@ export async function expectUsersWithinLimits(options, open) {
   });
   onTestFinished(() => void child.kill('SIGKILL'));
   await once(child.stdout, 'data');
-  await expect.poll(() => meter.stalled, POLLING).toBe(TOPICS.length);
+  await expect.poll(() => meter.stalled, POLLING).toBeGreaterThanOrEqual(parallel);
   child.kill('SIGKILL');
   await once(child, 'close');
   meter.isStalling = false;

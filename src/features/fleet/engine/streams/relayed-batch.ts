@@ -17,9 +17,11 @@ export function relayedBatch(item: string, { call, hidesText }: Relay, batch: st
     if (!isRelayed) continue;
 
     const last = events.at(-1);
-    if (isText && last?.part === part && typeof last.data === 'string')
+    if (isText && last?.part === part && typeof last.data === 'string') {
       events[events.length - 1] = { ...last, data: last.data + data };
-    else events.push({ call, agent, id, part, ...(data !== undefined && { data }) });
+    } else {
+      events.push({ call, agent, id, part, ...(data !== undefined && { data }) });
+    }
   }
   return events.length === 0 ? null : encodeSubAgentEvents(events);
 }
