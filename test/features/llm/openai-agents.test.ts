@@ -264,13 +264,13 @@ describe('a replay', () => {
     await expect(app.call(Ask, 'hello')).rejects.toThrow('create the conversation in ctx.step');
   });
 
-  it('reproduces the timeout error of a tool that exceeded its own timeoutMs', async () => {
+  it('reproduces the unknown outcome of a tool that exceeded its own timeoutMs', async () => {
     const { url } = await modelServer();
     const slow = support({ tools: [tool('refund', () => new Promise(() => {}), { timeoutMs: 1 })] });
     const app = await replayed(
       async (prompt, ctx) => (await durableRun(ctx, slow, prompt, { runner: openaiRunner(url) })).finalOutput,
     );
-    expect(await app.call(Ask, 'refund A')).toContain('timed out after 1ms');
+    expect(await app.call(Ask, 'refund A')).toContain('is unknown (it timed out)');
   });
 });
 
