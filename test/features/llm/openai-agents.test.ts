@@ -264,13 +264,13 @@ describe('a replay', () => {
     await expect(app.call(Ask, 'hello')).rejects.toThrow('create the conversation in ctx.step');
   });
 
-  it('reproduces the timeout error of a tool that exceeded its own timeoutMs', async () => {
+  it('reproduces the unknown outcome of a tool that exceeded its own timeoutMs', async () => {
     const { url } = await modelServer();
     const slow = support({ tools: [tool('refund', () => new Promise(() => {}), { timeoutMs: 1 })] });
     const app = await replayed(
       async (prompt, ctx) => (await durableRun(ctx, slow, prompt, { runner: openaiRunner(url) })).finalOutput,
     );
-    expect(await app.call(Ask, 'refund A')).toContain('timed out after 1ms');
+    expect(await app.call(Ask, 'refund A')).toContain('is unknown (it timed out)');
   });
 });
 
@@ -467,6 +467,16 @@ describe('a sub-agent', () => {
     });
     await app.call(Ask, 'go');
     expect((await spent(app)).tokens).toBe(365);
+  });
+
+  it('that a tool runs is refused before any call if its model is frozen, and so cannot be counted', async () => {
+    const { url, requests } = await modelServer(delegating);
+    const runner = openaiRunner(url);
+    const inner = support({ model: Object.freeze(await openaiRunner(url).modelProvider.getModel('small')) });
+    const clerk = tool('clerk', () => sdk.run(inner, 'hello'));
+    const app = await open((prompt, ctx) => durableRun(ctx, support({ tools: [clerk] }), prompt, { runner }));
+    await expect(app.call(Ask, 'go')).rejects.toThrow('its model is frozen');
+    expect(requests).toHaveLength(1);
   });
 
   it('that is started with durableRun inside a tool fails unless toolSteps is false for that tool', async () => {

@@ -18,7 +18,9 @@ import { hasRefusedOperation, runningStep } from '../../fleet/engine/operations/
 import type { DurableCalls, ToolCall } from '../durable-calls.ts';
 import type { GuardrailRefusal } from '../refusal.ts';
 import { defaultReason, notRun } from '../stored-decisions.ts';
+import { CALLS_AGENT } from '../sub-agents.ts';
 import { UnknownOutcomeError } from '../tool-repeats.ts';
+import { hasSentWrite } from '../tool-requests.ts';
 import { refuseInToolStep } from '../tool-step.ts';
 import { hasUnknownField, invokeStored, isStandIn, standInsFor, TOOL_FAILED, unknownFieldMarker } from './changed-tools.ts';
 import { askGuardrail, guardrailStep } from './guardrails.ts';
@@ -231,6 +233,7 @@ export class DurableTools {
       context: runContext.context,
       isWithheld: true,
       isAgent: isAgentTool(tool),
+      subAgent: CALLS_AGENT in tool ? { hidesText: (tool.outputGuardrails?.length ?? 0) > 0 } : undefined,
       isOutdated: isStandIn(tool),
       isApproved: open?.needsApproval !== false || verdict.approved !== undefined,
       isErrorFatal: true,
@@ -246,7 +249,7 @@ export class DurableTools {
             isStored ? () => invokeStored(tool, own, invoke) : invoke,
             call.isAgent ? tool.name : undefined,
           );
-          if (call.isApproved && runningStep() !== undefined) throwHiddenFailure(tool, output);
+          if (runningStep() !== undefined) throwHiddenFailure(tool, output, call.isApproved || hasSentWrite());
           return output;
         } finally {
           failIfRefused(tool.name);
@@ -264,8 +267,8 @@ export class DurableTools {
 }
 
 /** By default the SDK hides a tool's error, and tells the model to try again, although the call may have taken effect. */
-function throwHiddenFailure({ name, timeoutMs }: FunctionTool, output: unknown): void {
-  if (output === TOOL_FAILED) throw new UnknownOutcomeError(name, 'it ended with an error');
+function throwHiddenFailure({ name, timeoutMs }: FunctionTool, output: unknown, mayHaveEffect: boolean): void {
+  if (output === TOOL_FAILED && mayHaveEffect) throw new UnknownOutcomeError(name, 'it ended with an error');
   if (output === `Tool '${name}' timed out after ${timeoutMs}ms.`) throw new UnknownOutcomeError(name, 'it timed out');
 }
 

@@ -25,6 +25,12 @@ export interface HandlerServices {
 /** Adds a task that runs after the handler has returned. The message's completion waits for it, and a replay skips it. */
 export type BeforeCommit = (task: () => Promise<void>) => void;
 
+/**
+ * Begins the shield `name`, which must be the same in each replay, and returns the function that ends it. Without `isNeeded`, it
+ * only continues one that an earlier run has begun. Returns undefined if there is nothing to end.
+ */
+export type BeginShield = (name: string, isNeeded: boolean) => (() => void) | undefined;
+
 export interface AgentServices {
   /** Undefined if the agent is tested without a fleet. */
   readonly fleet: HandlerServices | undefined;
@@ -33,6 +39,7 @@ export interface AgentServices {
 
 export interface RunServices {
   readonly execution: Execution;
+  readonly beginShield: BeginShield;
   /** Set for a metered agent. */
   readonly meter: Meter | undefined;
   /** Set for a chat that runs in a host. `flush` stores what the run has written. */

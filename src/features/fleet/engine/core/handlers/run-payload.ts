@@ -13,7 +13,7 @@ import type { ApprovalState } from '../approval-decision.ts';
 import type { Attributes } from '../input-options.ts';
 import { BROKER_AGENT, type FlowAgent } from '../plan.ts';
 import type { StateChange, StatePart } from '../state.ts';
-import type { Leftovers, Operation, StepEntry, UnreportedCalls } from './steps.ts';
+import type { Leftovers, Operation, Relay, StepEntry, UnreportedCalls } from './steps.ts';
 
 /** A message in a flow. */
 export interface FlowMessage extends TraceContext {
@@ -38,6 +38,8 @@ export interface FlowMessage extends TraceContext {
    * and so has every message that they cause.
    */
   readonly workId?: string;
+  /** @internal Set for a sub-agent. */
+  readonly relay?: Relay;
 }
 
 /** The payload of the activity `flow.<agent>`. */

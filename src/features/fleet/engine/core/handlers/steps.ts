@@ -134,6 +134,18 @@ export type StepEntry =
   /** The marker of `ctx.patched`. */
   | { readonly is: 'patched'; readonly name: string };
 
+/** Where a sub-agent's text and approval requests go: to the stream of the item `key`, under its tool call `call`. */
+export interface Relay {
+  readonly key: string;
+  readonly partition: number;
+  readonly call: string;
+  /** Set if a caller must not show text, as when a guardrail has yet to judge it. */
+  readonly hidesText?: true;
+}
+
+/** Without `key` and `partition`, it means the caller's own stream. */
+export type RelayRequest = Relay | Pick<Relay, 'call' | 'hidesText'>;
+
 /** One callee of a `call` or `callAll` that is made again, or that has a work id. */
 export interface RepeatedCall {
   readonly index: number;
@@ -150,6 +162,8 @@ export interface StreamWrite {
   /** Identifies the write, so that a repeat is ignored. */
   readonly token: string;
   readonly batch?: Json;
+  /** A sub-agent's copy of the batch, for its caller's stream. */
+  readonly relayed?: Pick<Relay, 'key' | 'partition'> & { readonly batch: Json };
   readonly status?: string;
   readonly attributes?: Attributes;
   /** The `wrote` entries to append. */
@@ -270,6 +284,7 @@ export type StepRequest =
       readonly isRepeated?: true;
       readonly type?: string;
       readonly to?: string;
+      readonly relay?: RelayRequest;
       readonly reserve?: Spend;
     })
   /** Asks whether the budgets allow the operation. If not, it is paused.  */
@@ -301,6 +316,8 @@ export type StepRequest =
   | (Operation & { readonly do: 'abandon'; readonly mayRepeat?: true })
   | { readonly do: 'blame'; readonly positions: readonly number[] }
   | { readonly do: 'patch'; readonly name: string }
+  /** Begins or ends work that the stop of a chat lets finish. */
+  | { readonly do: 'shield'; readonly name: string; readonly isOver: boolean }
   | {
       readonly do: 'spend';
       readonly spend: Spend;
@@ -365,6 +382,11 @@ export const COMPENSATIONS = 50_000_000;
 
 /** The position of the first compensation that an item of `ctx.map` has registered. */
 export const ITEM_COMPENSATIONS = 75_000_000;
+
+/** The marker in the step log that says that a shield has begun, or ended. */
+export function shieldMarker(name: string, isOver: boolean): string {
+  return `skein: shield ${name} ${isOver ? 'ended' : 'began'}`;
+}
 
 /** The same for the operations of one kind, name and tag in one item, or in the handler itself. */
 export function namesakeKey({ kind, name, tag, item }: Operation): string {
