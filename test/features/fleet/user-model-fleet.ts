@@ -16,7 +16,7 @@ export const contracts = {
   ),
   order: contract('order', { idempotency: 'text' }),
   note: contract('note', { orderingKey: 'text', statePerUser: true }),
-  room: contract('room', { orderingKey: 'text' }),
+  room: contract('room', { orderingKey: 'text', statePerUser: false }),
   typing: contract('typing', { orderingKey: 'text', statePerUser: true }),
   edit: contract('edit', { orderingKey: 'text' }),
 };

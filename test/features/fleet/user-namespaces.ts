@@ -7,7 +7,7 @@ const contract = (name, terms = {}) => defineContract(name, fields, { user: 'fro
 export const [Echo, Hold, Reply, Relay, Refund] = ['echo', 'hold', 'reply', 'relay', 'refund'].map((name) => contract(name));
 const Order = contract('order', { idempotency: 'text' });
 const Own = contract('own', { orderingKey: 'text', statePerUser: true });
-const Shared = contract('shared', { orderingKey: 'text' });
+const Shared = contract('shared', { orderingKey: 'text', statePerUser: false });
 const Hook = defineContract('hook', fields, { result: Type.Any() });
 const ByName = defineContract('by-name', fields, { result: Type.Any() });
 const codeOf = (promise) => promise.then(String, ({ code }) => code);
@@ -114,7 +114,7 @@ export function userNamespaceTests(run) {
     await app.forUser('ann').cancel('x');
   });
 
-  test('state is shared by its ordering key unless the contract has statePerUser', async (app) => {
+  test('statePerUser decides whether users with one ordering key share a state', async (app) => {
     const counts = [];
     for (const type of [Shared, Own]) {
       for (const from of ['ann', 'bob', 'ann']) counts.push(await app.call(type, { from, text: 'k' }));

@@ -74,7 +74,8 @@ export interface ContractOptions<R = TSchema | StandardSchema> extends Partial<C
   readonly user?: string;
   /**
    * Gives each end user their own ordering keys, and so their own state. Without an `orderingKey`, each user has one state. It is
-   * not part of the hash. Default: false, so that users with the same ordering key share a state.
+   * not part of the hash. With false, users with the same ordering key share a state. An agent with state needs one or the other if
+   * the contract has a `user` and another `orderingKey`.
    */
   readonly statePerUser?: boolean;
   /**
@@ -105,8 +106,8 @@ export interface Contract<T = unknown, R = unknown, I = never, N extends string 
   readonly encrypted?: readonly string[];
   /** The field that identifies the end user, if there is one. */
   readonly user?: string;
-  /** Present if each end user has their own ordering keys and state. */
-  readonly statePerUser?: true;
+  /** Whether each end user has their own ordering keys and state. Absent if the program has not said. */
+  readonly statePerUser?: boolean;
   /** Present if the idempotency keys of steps derive from the sender's id or key. */
   readonly stableKeys?: true;
   /** @internal The payload field that `idempotency` names, or null if it names none. */
@@ -337,7 +338,7 @@ function buildContract<T, R, I>(
     result,
     ...protection,
     ...(user !== undefined && { user }),
-    ...(statePerUser === true && { statePerUser }),
+    ...(statePerUser !== undefined && { statePerUser }),
     ...(stableKeys === true && { stableKeys }),
     idempotencyField,
     ...(defaultTtl !== undefined && { defaultTtl }),

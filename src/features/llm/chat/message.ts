@@ -6,7 +6,7 @@ import type { ChatFile } from './attachments.ts';
 
 /** One message to a chat agent. */
 export interface ChatMessage {
-  /** The id of the conversation. With `forUser`, each user has their own, unless the agent has the option `group`. */
+  /** The id of the conversation. Each user has their own, unless the agent has the option `group`. */
   readonly chat: string;
   /** What the user says. It may be empty if there are files. */
   readonly text: string;
@@ -16,7 +16,7 @@ export interface ChatMessage {
   readonly body?: Readonly<Record<string, unknown>>;
   /** The `metadata` of the page's message. The user controls it too. */
   readonly metadata?: unknown;
-  /** The id of the user, whose memory the turn uses. `chatHandler` sets it to what its `user` function returned. */
+  /** The id of the user, whose chat and memory the turn uses. Default: the user of `forUser`, or of the calling message. */
   readonly user?: string;
   /** @internal The page's id of the user's message. */
   readonly messageId?: string;
@@ -55,7 +55,9 @@ export function chatContract(name: string, isGroup = false, stableKeys = false):
     unfinished: Type.Optional(Type.Array(Type.Object({ id: Type.String(), ...identity, exchange }))),
   };
   const schema = Type.Object(fields, { anyOf: [{ properties: { text: { minLength: 1 } } }, { required: ['files'] }] });
-  const contract = defineContract(name, schema, { orderingKey: 'chat', user: 'user', stableKeys, result: Type.String() });
+  // A user's own chat has a key of its own, which `inPrivateThread` puts into `chat`.
+  const keys = { orderingKey: 'chat', user: 'user', statePerUser: false, stableKeys };
+  const contract = defineContract(name, schema, { ...keys, result: Type.String() });
   const threads: Threaded['threads'] = isGroup ? 'group' : 'private';
   return Object.freeze({ ...contract, hash: contract.hash, resultHash: contract.resultHash, threads });
 }

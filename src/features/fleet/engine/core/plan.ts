@@ -221,7 +221,11 @@ export function findPlanProblems({ agents, inputs: flowInputs, outputs: flowOutp
     const first = known.get(type);
     if (first === undefined) {
       known.set(type, contract);
-    } else if (first.hash !== hash || first.statePerUser !== contract.statePerUser || first.stableKeys !== contract.stableKeys) {
+    } else if (
+      first.hash !== hash ||
+      (first.statePerUser ?? false) !== (contract.statePerUser ?? false) ||
+      first.stableKeys !== contract.stableKeys
+    ) {
       problems.push(`${type} has two different definitions: use the same contract wherever it is an input or output`);
     }
   }

@@ -43,6 +43,7 @@ import { acceptPayload } from '../storage/payloads.ts';
 import { somePauses, aLimit, aPause, aTimeLimit, type Backoff, retryPolicy, timeLimit } from './retry-options.ts';
 import type { MessageOf } from './type-checks.ts';
 import { encodeState, type StateDefinition } from '../storage/handler-state.ts';
+import { findUnstatedSharing } from './state-sharing.ts';
 import { anAction, someLabels } from './member-rules.ts';
 import { type AnyHandler, runHandler } from '../execution/run-handler.ts';
 import type { FlowServices, RunIo } from '../execution/run-services.ts';
@@ -327,7 +328,7 @@ function handlingAgent(name: string, options: AnyOptions, handler: AnyHandler, r
   };
   const problem = findInvalidKeyOption(plan);
   if (problem !== null) throw new InvalidOptionError(`${owner}: ${problem}`);
-  const state = defineState(name, options);
+  const state = defineState(plan, options);
   const run = (payload: AgentPayload, io: RunIo, flow?: FlowServices): Promise<RunOutcome> => {
     const chosen = canary !== undefined && payload.edition === plan.canary?.edition ? canary.handler : handler;
     return runHandler({ plan, handler: chosen, state }, payload, io, flow);
@@ -337,13 +338,19 @@ function handlingAgent(name: string, options: AnyOptions, handler: AnyHandler, r
   return { ...lists, isIdempotent: options.idempotent === true, handlers, state, plan, run: run as Agent['run'] };
 }
 
-function defineState(agentName: string, { state = null, stateSchema }: AnyOptions): StateDefinition {
+function defineState({ name: agentName, inputs }: FlowAgent, options: AnyOptions): StateDefinition {
+  const { state = null, stateSchema } = options;
+  const refusals = findUnstatedSharing(agentName, inputs);
+  const hasState = options.state !== undefined || stateSchema !== undefined;
+  if (hasState && refusals.size > 0) throw new InvalidOptionError([...refusals.values()].join('; '));
+
   const name = `the state of ${agentName}`;
   const validator = stateSchema === undefined ? null : createValidator(`the stateSchema of agent ${agentName}`, stateSchema);
   if (state === null && validator?.check(null) === false) {
     throw new InvalidOptionError(`agent ${agentName}: "stateSchema" does not accept null; give the initial value as "state"`);
   }
-  return { name, validator, initial: encodeState({ name: `the initial state of agent ${agentName}`, validator }, state) };
+  const initial = encodeState({ name: `the initial state of agent ${agentName}`, validator }, state);
+  return { name, validator, initial, refusals };
 }
 
 /** Why the agent's `perKey` or `debounce` does not fit its contracts, or null. */

@@ -9,6 +9,7 @@ import {
   copyJson,
   errorMessage,
   InvalidDataError,
+  InvalidOptionError,
   isPlainObject,
   type Json,
   jsonPointer,
@@ -30,6 +31,8 @@ export interface StateDefinition {
   /** The stored form of the initial state. */
   readonly initial: Json;
   readonly validator: Validator | null;
+  /** By contract type, why its messages may neither read nor write state. An agent can use state without declaring it. */
+  readonly refusals?: ReadonlyMap<string, string>;
 }
 
 type StateOutcome = { -readonly [K in 'state' | 'stateParts' | 'isFormerState' | 'memory']?: Completed[K] };
@@ -43,6 +46,7 @@ export class HandlerState {
   #isFormer = false;
   /** Whether a run without a host has got the state as a value, in `memory`, and returns it as one. */
   #isGiven = false;
+  #refusal: string | undefined;
 
   constructor(definition: StateDefinition) {
     this.#definition = definition;
@@ -65,14 +69,17 @@ export class HandlerState {
     }
 
     this.#isGiven = memory !== undefined;
+    this.#refusal = this.#definition.refusals?.get(payload.message.type);
     if (parts === undefined || parts.length === 0) return decodeValue(copyJson(memory ?? initial, name));
+    this.#throwIfRefused();
     const { stored, value } = await readCurrentState(this.#definition, parts, blobs);
     this.#stored = stored;
     return value;
   }
 
-  /** @throws InvalidDataError or PayloadTooLargeError, which are final. */
+  /** @throws InvalidDataError, InvalidOptionError or PayloadTooLargeError, which are final. */
   set(value: unknown): void {
+    if (value !== undefined && value !== null) this.#throwIfRefused();
     try {
       this.next = value === undefined ? undefined : encodeState(this.#definition, value);
     } catch (error) {
@@ -99,6 +106,10 @@ export class HandlerState {
 
     const text = JSON.stringify(encoded);
     this.#stored = encoded === null ? NO_STATE : { text, parts: 1, chars: text.length };
+  }
+
+  #throwIfRefused(): void {
+    if (this.#refusal !== undefined) throw asFinal(new InvalidOptionError(this.#refusal));
   }
 
   async #change(blobs: Blobs, before: StoredState, encoded: Json): Promise<StateChange> {

@@ -1,0 +1,20 @@
+/**
+ * Finds the contracts that leave open whether their users share a state. Neither answer can be the default: sharing shows one user's
+ * data to another, and separating would empty the stored states and split a counter that is meant to be shared.
+ */
+import type { Contract } from '../../../../core/protocol/index.ts';
+
+/** By contract type, why the agent cannot have state for its messages. */
+export function findUnstatedSharing(agentName: string, inputs: readonly Contract[]): ReadonlyMap<string, string> {
+  const problems = new Map<string, string>();
+  for (const { type, user, orderingKey, statePerUser } of inputs) {
+    if (user === undefined || orderingKey === null || orderingKey === user || statePerUser !== undefined) continue;
+    problems.set(
+      type,
+      `agent ${agentName} has state, and ${type} names its user in "${user}" but is ordered by "${orderingKey}", so users with the same ` +
+        `"${orderingKey}" would read each other's state: give the contract statePerUser: true for a state per user, which starts ` +
+        'empty, or statePerUser: false to share it and keep what is stored',
+    );
+  }
+  return problems;
+}
