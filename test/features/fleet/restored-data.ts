@@ -13,11 +13,12 @@ import { modelServer, shop } from '../llm/model-server.ts';
 import { SDKS } from '../llm/sdks.ts';
 import { exchanges, TOOLS } from '../llm/stored-chats.ts';
 import { runCli } from './places.ts';
+import { privateKey } from '../../../src/features/fleet/engine/core/index.ts';
 import { newHome } from './running-fleets.ts';
 
-export async function chatFleet() {
+export async function chatFleet(options = {}) {
   const { url, requests } = await modelServer(shop);
-  const support = Object.values(SDKS)[0].chatAgent(url, TOOLS, {});
+  const support = Object.values(SDKS)[0].chatAgent(url, TOOLS, options);
   return {
     support,
     definition: fleet({ name: 'shop', agents: [support] }),
@@ -35,7 +36,10 @@ export async function saveList(flags) {
 
 export function restoredDataTests(newPlace, backUp) {
   it.each(['the list', 'the old state directory'])('%s keeps chats deleted and tokens revoked', async (from) => {
-    const { definition, support, say, prompt } = await chatFleet();
+    // In a group, only the chats of a page are a user's own.
+    const { definition, support, prompt } = await chatFleet({ group: true });
+    const own = (chat, text) => ({ chat: privateKey(support.contract.type, 'ann', chat), skeinThread: chat, user: 'ann', text });
+    const say = (app, chat, text) => app.call(support.contract, own(chat, text));
     const inRoom = (app, user, text) => app.call(support.contract, { chat: 'room', user, text });
     const place = await newPlace();
     const first = await place.open(definition);
@@ -43,7 +47,7 @@ export function restoredDataTests(newPlace, backUp) {
     await chatStore(first, support).delete('ann', 'reused');
     await say(first, 'reused', 'anew');
     await say(first, 'main', 'Quixobar');
-    await first.forUser('ann').send(support.contract, { chat: 'main', text: 'refund Quixobar' });
+    await first.send(support.contract, own('main', 'refund Quixobar'));
     await expect.poll(() => first.approvals()).toHaveLength(1);
     await inRoom(first, 'ann', 'apple');
     await inRoom(first, 'bob', 'banana');

@@ -38,6 +38,7 @@ async function setUp(define, extraction = FACTS) {
   const stored = async () => (await app.memory()).engrams().map(({ text }) => text);
   return {
     app,
+    support,
     requests,
     say,
     stored,
@@ -211,4 +212,23 @@ it.each([
   expect(requests).toHaveLength(1);
   await post('m2');
   expect(requests).toHaveLength(2);
+});
+
+it('a chat remembers for the user of forUser, and marks what another agent has refuted', async () => {
+  const { app, support, lastPrompt } = await setUp((url) => SDKS[0].chatAgent(url, {}, { memory: true }));
+  const say = (user, chat) =>
+    app
+      .forUser(user)
+      .call(support.contract, { chat, text: 'hello' })
+      .then(() => app.settled());
+  await say('ann', 'a');
+  await say('bob', 'b');
+  expect(lastPrompt()).not.toContain('vegetarian');
+  await say('ann', 'b');
+  expect(lastPrompt()).toContain('vegetarian');
+  expect(lastPrompt()).not.toContain('refuted');
+  const memory = await app.memory();
+  for (const { id } of memory.engrams({ user: 'ann' })) await memory.verify(id, false, 'ordered a steak', { user: 'ann' });
+  await say('ann', 'c');
+  expect(lastPrompt()).toMatch(/Is vegetarian[^a-z]*refuted/);
 });

@@ -43,7 +43,7 @@ describe.each(SDKS)('with $name', { timeout: 120_000 }, (sdk) => {
   it('the chats of 0.4.0 keep all that is stored, and their waiting turns continue', async () => {
     const { url, requests } = await modelServer();
     const home = releasedHome(sdk);
-    const support = sdk.chatAgent(url, TOOLS, { maxHistoryTokens: 3_000, onMessage: () => {} });
+    const support = sdk.chatAgent(url, TOOLS, { group: false, maxHistoryTokens: 3_000, onMessage: () => {} });
     const app = await opened(fleet({ name: 'shop', agents: [support], keepResultsMs: 200 }), { home });
     const chats = chatStore(app, support);
     expect((await chats.list('a')).chats.map(({ title }) => title)).toEqual(['old', 'apple']);
@@ -117,7 +117,7 @@ describe('a stored chat', { timeout: 120_000 }, () => {
     const app = await opened(definition, { home });
     expect(queued).toBe(true);
     expect(await client.result(id)).toBe('You said: secret');
-    await app.call(contract, { chat: 'ZX81-chat', user: 'a', text: 'shared' });
+    await app.call(contract, { chat: 'ZX81-chat', text: 'shared' });
     expect(prompt()).not.toContain('secret');
     expect(JSON.stringify((await app.exportUser('a')).records.view)).toContain('ZX81-chat');
     await app.forgetUser('a');
@@ -142,12 +142,12 @@ describe('a stored chat', { timeout: 120_000 }, () => {
   });
 
   it("that is shared keeps its turn when a user's private chat that had copied the turn expires", async () => {
-    const { contract, definition } = await define({ retention: { maxAgeMs: 86_400_000, idleStateMs: 1_000 } });
+    const { contract, definition } = await define({ retention: { maxAgeMs: 86_400_000, idleStateMs: 1_000 } }, { group: true });
     const app = await opened(definition);
     const { id } = await app.send(contract, { chat: 'main', user: 'a', text: 'shared' });
     await app.send(contract, { chat: 'main', user: 'b', text: 'refund B' });
     await app.result(id);
-    await app.forUser('a').call(contract, { chat: 'main', text: 'own' });
+    await (await site(app).page()).sendMessage({ text: 'own' });
     await expect.poll(async () => lines(await site(app).history()), POLLING).toEqual(exchanges('shared'));
   });
 

@@ -83,13 +83,22 @@ export function storedChatTests(sdk, open) {
     await expect(say('b', 'hi', (await app.describe(chat.lastMessage.id)).attributes.chat)).rejects.toThrow("not this user's");
   });
 
-  it('messages sent without forUser share one chat, in which each user can read and delete only their own turns', async () => {
-    const { say, plain, prompt, chats } = await setUp();
+  it('a message that names its user in its data reaches only the chat of that user', async () => {
+    const { say, plain, prompt } = await setUp();
+    await plain('a', 'apple');
+    await plain('b', 'banana');
+    await say('b', 'again');
+    expect(prompt().match(/apple|banana/g)).toEqual(['banana', 'banana']);
+  });
+
+  it('in a group, each user can read and delete only their own turns', async () => {
+    const { page, plain, prompt, chats } = await setUp({ group: true });
     await plain('a', 'apple');
     await plain('b', 'banana');
     expect(prompt()).toContain('apple');
-    await say('b', 'one');
-    await say('b', 'two');
+    const chat = await page('b');
+    await chat.sendMessage({ text: 'one' });
+    await chat.sendMessage({ text: 'two' });
     expect(prompt().match(/apple|banana/g)).toEqual(['banana', 'banana']);
     expect(lines(await chats.messages('b', 'main'))).toEqual(exchanges('banana', 'one', 'two'));
     expect(await chats.delete('c', 'main')).toBe(false);
@@ -118,18 +127,6 @@ export function storedChatTests(sdk, open) {
     await chat.sendMessage({ text: 'again' });
     expect(prompt()).toContain('secret');
     expect(lines(await history())).toEqual(exchanges('secret', 'again'));
-  });
-
-  it("a user's prompt omits the summary of a shared chat", async () => {
-    const compact = (turns) => [
-      [{ role: 'user', content: `Summary: ${JSON.stringify(turns).match(/apple/)?.[0] ?? null}` }, ...turns.at(-1)],
-    ];
-    const { say, plain, prompt } = await setUp({ compact, maxHistoryTokens: 300 });
-    await plain('a', `apple ${'x'.repeat(900)}`);
-    await plain('b', 'banana');
-    expect(prompt()).toContain('Summary: apple');
-    await say('b', 'hi');
-    expect(prompt().match(/apple|banana/g)).toEqual(['banana', 'banana']);
   });
 
   it('a deleted chat is in no result, dead letter, approval, export or prompt', async () => {

@@ -166,7 +166,7 @@ describe('the page of an end user in an embedded fleet', { timeout: 120_000 }, (
   });
 
   it.each(SDKS)('shows a shared chat of $name whole, and nothing of an erased user in it', async (sdk) => {
-    const { app, desk, say, prompts } = await setUp(embedded, sdk, { memory: false });
+    const { app, desk, say, prompts } = await setUp(embedded, sdk, { memory: false, group: true });
     await say('from bob', { user: 'bob' });
     await say('first');
     await say('second');
@@ -179,7 +179,7 @@ describe('the page of an end user in an embedded fleet', { timeout: 120_000 }, (
   });
 
   it("shows none of an erased user's turns from a shared chat whose history was compacted", async () => {
-    const { app, desk, say, prompts } = await setUp(embedded, SDKS[0], { memory: false, maxHistoryTokens: 200 });
+    const { app, desk, say, prompts } = await setUp(embedded, SDKS[0], { memory: false, maxHistoryTokens: 200, group: true });
     for (let i = 0; i < 9; i++) {
       await say(`${i % 3 === 0 ? 'from bob' : 'mine'} ${i} ${'word '.repeat(10)}`, i % 3 === 0 ? { user: 'bob' } : {});
     }

@@ -12,7 +12,6 @@ import { newId } from '../engine/client/real-time.ts';
 import type { FleetDefinition } from '../types.ts';
 import { userFields } from '../users/methods.ts';
 import { isGeneratedId } from './generated-id.ts';
-import { threadMode } from '../engine/core/threads.ts';
 
 export type SendWithChosenId = (message: { readonly type: string; readonly data: unknown } & SendOptions) => Promise<Receipt>;
 
@@ -32,9 +31,7 @@ export function createChosenIdSender(
       );
     }
     // A queued message repeats the user that its data names. That must not count against the size of its options.
-    const choosesThread = options.isUserFixed === true && threadMode(contract) === 'private';
-    const sender =
-      user === undefined || (user === namedUser(contract, data) && !choosesThread) ? { isUserFixed: undefined } : { user };
+    const sender = user === undefined || user === namedUser(contract, data) ? { isUserFixed: undefined } : { user };
     // An empty `traceparent` keeps the message from joining this process's active span, which is not the client's.
     const [, accepted] = acceptInput(inputs, contract, data, { traceparent: '', ...options, ...sender }, newId());
     // A fleet in which no contract names a user has no ids per user. A generated id needs none.

@@ -118,11 +118,7 @@ export class Sender {
         input.to === undefined ? agent.isShard !== true || receivedTypes(agent).has(input.type) : agent.name === input.to,
       )
       .map((agent) => ({ name: placementAgent(agent, input.type, input.value) ?? agent.name, order: agent.order }));
-    const sender = input.options?.user;
-    const data =
-      sender === undefined
-        ? input.value
-        : inPrivateThread({ type: input.type, data: input.value, user: sender, correlation: input.id }, contract).data;
+    const { data } = inPrivateThread({ type: input.type, data: input.value, user, correlation: input.id }, contract);
     const key = readLane(contract, data, user);
     // If the data chooses the region, another user's claim must not draw the input into a different one.
     const isRegional = this.#receivers.get(input.type)!.some(({ regions }) => regions?.[input.type] !== undefined);

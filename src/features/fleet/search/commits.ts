@@ -89,7 +89,8 @@ export function itemEntry(item: string, value: Json, idempotencyKeys: ReadonlyMa
   // There is no row if the message was forwarded to another partition.
   if (row === null) return { agent, type, state: 'completed', idempotencyKey, isForwarded: true };
   const keyJson = orderingKeyOfLane(orderingKey);
-  const key = keyJson === undefined ? undefined : unquoted(keyJson);
+  // The ordering key of a user's own chat is a hash, and people know the chat by its name.
+  const key = view?.thread?.name ?? (keyJson === undefined ? undefined : unquoted(keyJson));
   return {
     agent,
     type: row.type,

@@ -2,7 +2,7 @@
 import { InvalidDataError, type OptionRule } from '../../../core/kernel/index.ts';
 import type { AgentContext } from '../../fleet/engine/definition/context.ts';
 import { privateKey } from '../../fleet/engine/core/threads.ts';
-import { anonymousUser } from '../../fleet/engine/core/users.ts';
+import { endUser } from '../../fleet/engine/core/users.ts';
 import { asFinal } from '../../fleet/engine/failures.ts';
 import { markKeptTurns } from '../../../migrations/features/llm/state-only-turns.ts';
 import type { DurableOptions } from '../durable-calls.ts';
@@ -16,7 +16,7 @@ import { type ChatMemoryOptions, type Extractor, TurnMemory } from './memory.ts'
 import type { ChatMessage } from './message.ts';
 import { publishRefusal, refusalNote, REFUSED_TEXT } from './refused-turn.ts';
 import { RejectedTrials } from './rejected-trials.ts';
-import { warnIfShared } from './shared-chats.ts';
+import { readSharedChat } from './shared-chats.ts';
 import type { TurnHooks } from './turn-hooks.ts';
 import { runState } from '../run-state.ts';
 import { type ItemFactory, type Turn, userTag } from './model-view.ts';
@@ -44,7 +44,10 @@ export interface ChatOptions<Item, Model = unknown> extends CompactionOptions<It
   readonly memory?: boolean | ChatMemoryOptions<Model>;
   /** Returns the `metadata` of an answer for the page, as JSON. It runs as a step when the answer is complete. Default: none. */
   readonly messageMetadata?: (turn: AnsweredTurn) => unknown;
-  /** Lets all users who name the same chat through `forUser` share one history. Default: false. */
+  /**
+   * With true, all users who name the same chat share one history. With false, each has their own. Default: like false, but a stored
+   * chat that several users share is refused.
+   */
   readonly group?: boolean;
   /** As for a contract: a message that is sent again after a restore gives its tools the same idempotency keys. Default: false. */
   readonly stableKeys?: boolean;
@@ -85,6 +88,7 @@ export async function answerTurn<Item, O extends DurableOptions>(
   const ctx = stateCtx as AgentContext;
   runState(ctx).isChatTurn = true;
   const { skeinThread: name, skeinChange: change, ...sent } = given;
+  const sender = endUser(ctx.message);
   const user = userTag(given.chat, ctx.message.user);
   // In a group, another user may have used the key of this user's own chat before its first turn.
   const isForeign =
@@ -94,8 +98,8 @@ export async function answerTurn<Item, O extends DurableOptions>(
   const isOneUser = last === undefined || last.onlyUser === user;
   const compaction = new Compaction(ctx, sdk.format, chat, new RejectedTrials(ctx, given.chat, last?.id));
   // In a group, `forUser` passes on any key and any field. Only the application sends without a user.
-  if (chat.group === true && ctx.message.user !== anonymousUser(ctx.message.correlation)) {
-    const isOwnKey = name !== undefined && given.chat === privateKey(ctx.message.type, given.user ?? ctx.message.user!, name);
+  if (chat.group === true && sender !== undefined) {
+    const isOwnKey = name !== undefined && given.chat === privateKey(ctx.message.type, given.user ?? sender, name);
     const isPrivate = last?.isPrivate === true || (last?.messageId !== undefined && /^[\da-f]{40}$/.test(given.chat));
     if (!isOwnKey && ((isPrivate && !isOneUser) || change !== undefined || name !== undefined)) {
       throw asFinal(new InvalidDataError(`the chat ${JSON.stringify(given.chat)} is not this user's`));
@@ -106,16 +110,17 @@ export async function answerTurn<Item, O extends DurableOptions>(
     stateCtx.setState(withItems(changed, await compaction.forState(changed.map(({ items }) => items))));
     return '';
   }
-  if (chat.group !== true) warnIfShared(ctx, given.chat, state);
+  const thread = await readSharedChat<Item>(ctx, given, { group: chat.group, hasTurns: state.length > 0 });
   // The application gets the `chat` that was sent, which for a page is the key.
-  const message: ChatMessage = name === undefined || sent.messageId !== undefined ? sent : { ...sent, chat: name };
+  const named = name === undefined || sent.messageId !== undefined ? sent : { ...sent, chat: name };
+  const message: ChatMessage = sender === undefined ? named : { ...named, user: named.user || sender };
   // The files come first, so that a reader has the whole message when it reaches the text.
   for (const piece of toPieces(message.files ?? [])) void ctx.write(piece);
   void ctx.write({ type: 'user', text: message.text, ...(message.metadata !== undefined && { metadata: message.metadata }) });
 
   const finished = new FinishedMessages(ctx, given, chat.onMessage);
   await finished.begin();
-  const copied = name === undefined ? [] : await adoptTurns(ctx, state, name, sdk, chat.compact !== undefined);
+  const copied = name === undefined ? [] : await adoptTurns(ctx, state, { name, thread }, sdk, chat.compact !== undefined);
   const stored = [...state, ...copied];
   const turns = withMessage(stored, ctx.message.id, message, sdk);
   const adopted = copied.at(-1)?.id ?? last?.adopted;
@@ -126,7 +131,7 @@ export async function answerTurn<Item, O extends DurableOptions>(
     ...(adopted !== undefined && { adopted }),
   });
 
-  const memory = await TurnMemory.recall(ctx, chat.memory, message);
+  const memory = await TurnMemory.recall(ctx, chat.memory, message.text);
   const client = message.messageId === undefined || options.stream === false ? undefined : new ClientTools(ctx);
   const calledTools: string[] = [];
   const hooks: TurnHooks = {

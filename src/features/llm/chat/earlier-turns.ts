@@ -39,21 +39,18 @@ export function applyChange<Item>(
 }
 
 /**
- * Copies the user's new turns from the shared chat `name`, to which plain `send` writes. That takes a step only if there are any.
+ * Copies the user's new turns from `thread`, the shared chat `name`. That takes a step only if there are any.
  */
 export async function adoptTurns<Item>(
   ctx: AgentContext,
   stored: readonly Turn<Item>[],
-  name: string,
+  { name, thread }: { readonly name: string; readonly thread: Thread<Turn<Item>> | undefined },
   sdk: ItemFactory<Item>,
   mayHaveSummary: boolean,
 ): Promise<Turn<Item>[]> {
   const threads = runServices(ctx)?.threads;
   const address = { agent: ctx.runtime.name, key: name };
-  const user = ctx.message.user!;
-  const reading = threads?.read({ read: 'thread', ...address, user, hasAllEntries: true });
-  const thread = reading && (await ctx.busy(reading));
-  const own = thread === undefined ? [] : ownTurns(thread as Thread<Turn<Item>>, userTag(name, user), mayHaveSummary);
+  const own = thread === undefined ? [] : ownTurns(thread, userTag(name, ctx.message.user), mayHaveSummary);
   const fresh = own.slice(own.findLastIndex(({ id }) => id === stored.at(-1)?.adopted) + 1);
   if ((fresh.length === 0 && !hasMarker(ctx, ADOPTION)) || !ctx.patched(ADOPTION)) return [];
   return ctx.step('earlier turns', async () => {

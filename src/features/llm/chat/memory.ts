@@ -1,7 +1,8 @@
 /** The option `memory` of a chat agent: recalls the user's memories for a turn's prompt, and learns from the finished turn. */
 import type { memory } from '../../../core/contracts/index.ts';
 import { errorMessage, is, type OptionRule, sha256Hex } from '../../../core/kernel/index.ts';
-import { userHash, userKey } from '../../../core/protocol/user-key.ts';
+import { userHash } from '../../../core/protocol/user-key.ts';
+import { endUser } from '../../fleet/engine/core/users.ts';
 import type { AgentContext } from '../../fleet/engine/definition/context.ts';
 import { formatDay, memoryLine, messageRole, modelParts } from '../../fleet/engine/streams/model-messages.ts';
 import { userMemory } from '../../fleet/engine/execution/context-services.ts';
@@ -83,8 +84,9 @@ export class TurnMemory {
   static async recall(
     ctx: AgentContext,
     option: boolean | ChatMemoryOptions<unknown> | undefined,
-    { text, user }: { readonly text: string; readonly user?: string },
+    text: string,
   ): Promise<TurnMemory | null> {
+    const user = endUser(ctx.message);
     if (!option || user === undefined || !ctx.patched('skein: chat memory')) return null;
     const related = await ctx.recall({ text: text.slice(0, QUERY_CHARS_MAX).toWellFormed(), limit: RELATED_MEMORIES_MAX });
     // What matters often shares no word with the message, as "is vegetarian" and "What should I cook?".
@@ -115,7 +117,7 @@ export class TurnMemory {
     const heading = `${BACKGROUND_HEADING} Each has the date on which it was noted. A plan may not have happened. Today is ${formatDay(this.#ctx.message.time)}:`;
     return {
       text: [heading, ...shown.map((record) => memoryLine(record.text, record))].join('\n'),
-      recalled: { user: userHash(userKey(this.#user)), heading, isDated: true, memories },
+      recalled: { user: userHash(this.#user), heading, isDated: true, memories },
     };
   }
 

@@ -1,29 +1,52 @@
-/** Warns when plain sends put a second user into a chat that is not meant for a group. */
-import { anonymousUser } from '../../fleet/engine/core/users.ts';
+/**
+ * The *shared* chat of a name is the one under that plain name, beside each user's own. It holds a group's turns, the turns without a
+ * user, and those that were stored before a chat belonged to its user. This module refuses a turn that would show one user's words to
+ * another, or silently split a stored group.
+ */
+import { InvalidOptionError } from '../../../core/kernel/index.ts';
+import { userHash } from '../../../core/protocol/user-key.ts';
+import { endUser } from '../../fleet/engine/core/users.ts';
 import type { AgentContext } from '../../fleet/engine/definition/context.ts';
-import { warnOnce } from '../../fleet/engine/execution/replay-check.ts';
-import { type Turn, userTag } from './model-view.ts';
+import { runServices } from '../../fleet/engine/execution/context-services.ts';
+import { asFinal } from '../../fleet/engine/failures.ts';
+import type { Thread } from '../../fleet/engine/storage/thread-queries.ts';
+import type { StoredMessage } from './earlier-turns.ts';
+import type { Turn } from './model-view.ts';
 
-const REMEMBERED_MAX = 10_000;
+/**
+ * Reads the shared chat that has the name of the message's chat. Undefined if the turn needs none, or runs without a host.
+ *
+ * @throws InvalidOptionError, which is final, if the turn must not be answered.
+ */
+export async function readSharedChat<Item>(
+  ctx: AgentContext,
+  message: StoredMessage,
+  { group, hasTurns }: { readonly group: boolean | undefined; readonly hasTurns: boolean },
+): Promise<Thread<Turn<Item>> | undefined> {
+  const { chat, skeinThread: name = chat } = message;
+  const isOwnChat = message.skeinThread !== undefined;
+  const services = runServices(ctx);
+  if (services?.threads === undefined || (!isOwnChat && (group === true || !hasTurns))) return undefined;
 
-/** By the id of its first turn: the first user of a chat that began without one, and whose state therefore names none. */
-const laterOwners = new Map<string, string>();
+  // A turn that has begun was accepted by the release that began it.
+  const hasBegun = services.execution.log.operations.size > 0;
+  const query = { read: 'thread', agent: ctx.runtime.name, key: name, user: ctx.message.user! } as const;
+  const reading = services.threads.read(isOwnChat ? { ...query, hasAllEntries: true } : { ...query, isBrief: true });
+  const thread = (await ctx.busy(reading)) as Thread<Turn<Item>>;
+  if (hasBegun) return thread;
 
-export function warnIfShared({ message, runtime }: AgentContext, key: string, [first]: readonly Turn[]): void {
-  if (first === undefined || message.user === anonymousUser(message.correlation)) return;
-  const user = userTag(key, message.user);
-  let owner = first.onlyUser;
-  if (owner === undefined || owner === userTag(key, anonymousUser(first.id))) {
-    owner = laterOwners.get(first.id) ?? user;
-    laterOwners.set(first.id, owner);
-    if (laterOwners.size > REMEMBERED_MAX) laterOwners.delete(laterOwners.keys().next().value!);
+  const { users = [] } = thread;
+  const what = `the stored chat ${JSON.stringify(name)} of the agent ${ctx.runtime.name}`;
+  // A page's chat is its user's own also in a group, and so is one that has already continued alone.
+  const mayBeGroup = group === undefined && !(isOwnChat && (hasTurns || message.messageId !== undefined));
+  if (mayBeGroup && users.length > 1) {
+    const advice = 'give chatAgent group: true to keep sharing it, or group: false to give each user their own turns';
+    throw asFinal(new InvalidOptionError(`${what} has several users: ${advice}, and send the message again`));
   }
-  if (owner === user) return;
-
-  warnOnce(
-    runtime,
-    'shared chat',
-    `message ${message.id} puts a second user into a chat of the agent ${runtime.name}, so the model can tell each what the other ` +
-      'wrote: send with app.forUser(id) or --user to give each their own chat, or pass group: true to chatAgent',
-  );
+  const user = endUser(ctx.message);
+  if (!isOwnChat && users.some((hash) => user === undefined || hash !== userHash(user))) {
+    const advice = 'send the message again with its user, choose another chat id, or give chatAgent group: true';
+    throw asFinal(new InvalidOptionError(`${what} has turns of another user: ${advice}`));
+  }
+  return thread;
 }

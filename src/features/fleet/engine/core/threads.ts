@@ -20,7 +20,7 @@ export const THREAD_NAME = 'skeinThread';
 
 const TIME_MAX = 2 ** 48;
 
-/** Marks a contract whose ordering keys are threads. With `private`, a message that is sent as a user goes to their own thread. */
+/** Marks a contract whose ordering keys are threads. With `private`, a message with a user goes to their own thread. */
 export interface Threaded {
   readonly threads?: 'private' | 'group';
 }
@@ -41,15 +41,15 @@ export function privateKey(type: string, user: string, name: string): string {
   return sha256Hex(JSON.stringify([type, user, name])).slice(0, 40);
 }
 
-/** Moves a new message to its user's own thread. Call it before `withUser`: naming a user in the data is not sending as them. */
-export function inPrivateThread<M extends Pick<FlowMessage, 'data' | 'type' | 'user' | 'correlation'>>(
-  message: M,
-  contract: Contract | undefined,
-): M {
+/** Moves a new message to the own thread of the user that its data names, or else of its sender. */
+export function inPrivateThread<
+  M extends Pick<FlowMessage, 'data' | 'type' | 'correlation'> & { readonly user?: string | undefined },
+>(message: M, contract: Contract | undefined): M {
   const { data, type, user: sender, correlation } = message;
-  if (threadMode(contract) !== 'private' || sender === undefined || sender === anonymousUser(correlation)) return message;
-  const field = contract!.orderingKey!;
+  if (threadMode(contract) !== 'private') return message;
   const user = (getField(data, contract!.user!) as string | undefined) || sender;
+  if (user === undefined || user === anonymousUser(correlation)) return message;
+  const field = contract!.orderingKey!;
   const key = getField(data, field) as string;
   const name = getField(data, THREAD_NAME);
   if (typeof name === 'string' && key === privateKey(type, user, name)) return message;

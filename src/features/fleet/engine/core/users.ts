@@ -24,6 +24,11 @@ export function anonymousUser(correlation: string): string {
   return `anonymous-${correlation}`;
 }
 
+/** The user of a message, unless that is anonymous. */
+export function endUser({ user, correlation }: Pick<FlowMessage, 'user' | 'correlation'>): string | undefined {
+  return user === anonymousUser(correlation) ? undefined : user;
+}
+
 /** The user that the data names, as a `userKey`. Undefined if the contract has no `user` field, or the field is empty. */
 export function namedUser({ user: field }: Pick<Contract, 'user'>, data: unknown): string | undefined {
   const given = field === undefined ? '' : (getField(data, field) ?? '');

@@ -39,6 +39,8 @@ export interface Thread<Entry extends ThreadEntry = ThreadEntry> {
   readonly own: readonly string[];
   /** Whether another user has written the state. */
   readonly isShared: boolean;
+  /** The hashes of up to two of the users who have messages in the thread. A node of an earlier release leaves it out. */
+  readonly users?: readonly string[];
 }
 
 /** Deletes messages of a user, a hash, and those of the states that only they wrote. `job` is the same for a repeated request. */

@@ -94,7 +94,8 @@ export class ThreadReader {
     for (const entry of entries) {
       if (!isShared || viewed.has(entry.id) || (await this.#unindexed.isOwn(entry, user))) own.push(entry.id);
     }
-    return { messages, entries, own, isShared };
+    const users = [...new Set(index.map(({ value }) => value.user))].slice(0, 2);
+    return { messages, entries, own, isShared, users };
   }
 
   async #entries(owner: string): Promise<ThreadEntry[]> {

@@ -72,12 +72,16 @@ export function modelParts(item: unknown): ModelPart[] {
   return modelParts(inner).map((part) => (type === 'reasoning' && part.type === 'text' ? { ...part, type } : part));
 }
 
-/** A recalled memory as a line of a prompt. */
-export function memoryLine(text: string, dates?: { readonly at: number; readonly validFrom: number | null }): string {
+/** A recalled memory as a line of a prompt. A refutation gives a memory the status `assumed`. */
+export function memoryLine(
+  text: string,
+  record?: { readonly at: number; readonly validFrom: number | null; readonly status?: string },
+): string {
   const line = `- ${JSON.stringify(shortenNote(text))}`;
-  if (dates === undefined) return line;
-  const noted = formatDay(dates.at);
-  const since = formatDay(dates.validFrom ?? dates.at);
+  if (record === undefined) return line;
+  const noted = formatDay(record.at);
+  if (record.status === 'assumed') return `${line} (${noted}, refuted or without evidence: do not rely on it)`;
+  const since = formatDay(record.validFrom ?? record.at);
   return since === noted ? `${line} (${noted})` : `${line} (${noted}, true since ${since})`;
 }
 
