@@ -253,6 +253,7 @@ function createActor(
   const { address: host, keys: author, secret } = identity;
   const own: Partial<MemoryConfig> = {
     operators: [agent],
+    hasNamedCollectives: options.host?.startsWith('fleet-') === true,
     listeners: options.onResolved === undefined ? [] : [agent],
     // Whether conflicts that no rule resolves go to `onConflict`.
     handler: options.onConflict !== undefined,

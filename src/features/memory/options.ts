@@ -113,6 +113,7 @@ const CONFIG: OptionRules<MemoryConfig> = {
   conflicts: is.object, // `checkedRules` checks the rules
   functional: is.listOf(is.string),
   endsUndated: is.boolean,
+  hasNamedCollectives: is.boolean,
   trust: is.object,
   ceilings: is.recordOf(is.number(0)),
   operators: is.listOf(is.string),

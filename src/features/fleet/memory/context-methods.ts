@@ -17,6 +17,7 @@ import { awaitOwnIo } from '../engine/execution/context-services.ts';
 import { noteStepInput } from '../engine/operations/step-runner.ts';
 import { acceptPayload } from '../engine/storage/payloads.ts';
 import type { UserMemory } from '../engine/operations/user-memory.ts';
+import { baseScopeName, isNamedCollective } from '../../memory/core/sharing/access.ts';
 import { refuseUndefinedUser } from '../../memory/errors.ts';
 import { forgetOwn, NEWEST_OWN, searchOwn } from './own-memories.ts';
 import type { Caller, Match, PendingLearn, RecallStore } from './recall-store.ts';
@@ -89,6 +90,11 @@ export function memoryMethods(
       // The memory would refuse it only after the handler has completed.
       const problem = parsed.metadata === undefined ? null : memoryMetadata.metadataProblem(parsed.metadata);
       if (problem !== null) throw new NonRetryableError(`${what} is invalid: ${problem}`);
+      if (isMisnamedCollective(parsed.scope)) {
+        throw new NonRetryableError(
+          `${what} is invalid: the scope ${parsed.scope} needs a name without "|" and "~", as in collective/acme`,
+        );
+      }
       for (const id of ctx.message.user === undefined ? [] : [parsed.replaces ?? []].flat()) {
         if ((rootStore.of?.(address) ?? rootStore).read(id)?.scope.startsWith('instance/') === false) {
           throw new NonRetryableError(`the memory ${id} is common to all users, so a user's message cannot replace it`);
@@ -177,6 +183,11 @@ export function memoryAgent(rootStore: RecallStore): Agent {
     );
     await ctx.busy(store.pending.remove(key));
   });
+}
+
+function isMisnamedCollective(scope = ''): boolean {
+  const isFederation = /~[\da-f]{16}$/.test(baseScopeName(scope));
+  return scope.startsWith('collective') && !isNamedCollective(scope) && !isFederation;
 }
 
 function withoutUser(pending: PendingLearn): memory.LearnRequest {

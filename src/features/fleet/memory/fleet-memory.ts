@@ -20,7 +20,7 @@ import type { Match, Verification } from './recall-store.ts';
 import type { FleetDefinition } from '../types.ts';
 import { embeddingBudget } from './embedding-budget.ts';
 import { SweptRequests } from './uncommitted-learns.ts';
-import { isUserScope, userScopeFor } from '../../memory/core/sharing/access.ts';
+import { isNamedCollective, isUserScope, userScopeFor } from '../../memory/core/sharing/access.ts';
 import type { UserMemory } from '../users/node-data.ts';
 
 /** Memory options for a process that only reads or erases, and so needs no models. */
@@ -174,8 +174,9 @@ export class FleetMemory implements RecallStore, UserMemory {
     // The memory deduplicates by idempotency key, but after a long outage it may have forgotten the key of an entry that an
     // earlier attempt stored. In that case, first look for an entry with the same author, text and owner.
     const mayKeyHaveExpired = Date.now() - since > KEY_TRUSTED_MS;
-    const own = userScopeFor(request.scope, caller);
-    const hasSameOwner = ({ scope }: memory.EngramRecord): boolean => (own === null ? !isUserScope(scope) : scope === own);
+    const own = isNamedCollective(request.scope ?? '') ? request.scope : userScopeFor(request.scope, caller);
+    const hasSameOwner = ({ scope }: memory.EngramRecord): boolean =>
+      own === null ? !isUserScope(scope) && !isNamedCollective(scope) : scope === own;
     const stored = mayKeyHaveExpired
       ? opened.engrams().find((one) => one.author === agent && one.text === request.text && one.at >= since && hasSameOwner(one))
       : undefined;

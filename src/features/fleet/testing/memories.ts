@@ -7,7 +7,7 @@ import { isStopWord } from '../../../core/structures/stop-words.ts';
 import type { Caller, RecallStore } from '../memory/context-methods.ts';
 import type { Match, Verification } from '../memory/recall-store.ts';
 import { NonRetryableError } from '../engine/index.ts';
-import { isUserScope, userScopeFor } from '../../memory/core/sharing/access.ts';
+import { isNamedCollective, isUserScope, userScopeFor } from '../../memory/core/sharing/access.ts';
 import { FactPeriods } from '../../memory/core/entries/fact-periods.ts';
 
 const LIMIT = 10;
@@ -30,12 +30,13 @@ export class SimulatedMemories implements RecallStore {
   }
 
   async search(
-    { text = '', limit = LIMIT, filter = {}, tags, validAt = this.#now() }: memory.RecallRequest,
+    { text = '', limit = LIMIT, filter = {}, tags, scopes, validAt = this.#now() }: memory.RecallRequest,
     caller: Caller,
   ): Promise<readonly Match[]> {
     const wanted = wordsIn(text);
     return [...this.#records.values()]
       .filter((record) => isVisible(record, caller) && memoryMetadata.matches(filter, record.metadata))
+      .filter(({ scope }) => !isNamedCollective(scope) || scopes?.includes(scope) === true)
       .filter((record) => tags?.some((tag) => record.tags.includes(tag)) !== false)
       .map((record) => this.#periods.apply(record))
       .filter(({ validFrom, validTo }) => (validFrom ?? 0) <= validAt && validAt <= (validTo ?? Infinity))

@@ -19,6 +19,8 @@ export interface MemoryConfig {
   readonly functional: readonly string[];
   /** @internal False if the program has set a rule for `belief`. A value without a date then conflicts with the earlier one. */
   readonly endsUndated: boolean;
+  /** @internal Whether agents may use `collective/<name>` without a federation, as those of a fleet do. */
+  readonly hasNamedCollectives: boolean;
   readonly trust: memory.TrustRules;
   /**
    * By author, the maximum authority of their memories, in thousandths. Authority caps the confidence that any reader sees. Must
@@ -72,6 +74,7 @@ export const DEFAULTS: MemoryConfig = {
   conflicts: DEFAULT_RULES,
   functional: ['is'],
   endsUndated: true,
+  hasNamedCollectives: false,
   trust: DEFAULT_TRUST,
   ceilings: {},
   operators: [],

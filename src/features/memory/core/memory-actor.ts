@@ -162,6 +162,7 @@ export class MemoryActor implements Actor<ActorInput, QuestionOf<MemoryQueries>,
   readonly #parts: readonly MemoryPart[];
   readonly #handles: ReadonlyMap<string, MessageHandler>;
   readonly #operators: ReadonlySet<string>;
+  readonly #hasNamedCollectives: boolean;
   readonly #host: string;
   readonly #keys: KeyPair;
   readonly #stored: RecordSource | undefined;
@@ -209,6 +210,7 @@ export class MemoryActor implements Actor<ActorInput, QuestionOf<MemoryQueries>,
     this.#host = host;
     this.#keys = keys;
     this.#operators = new Set([host, ...fullConfig.operators]);
+    this.#hasNamedCollectives = fullConfig.hasNamedCollectives;
     const policy = new PolicyCheck(gate ?? null);
     const boxes = new KeyBoxes(primitives, keys);
     this.#scopes = new ScopeRegistry(
@@ -304,7 +306,8 @@ export class MemoryActor implements Actor<ActorInput, QuestionOf<MemoryQueries>,
     if (input.kind === 'message') {
       const envelope = withHostSource(input.envelope);
       const { instance } = envelope.data as { readonly instance?: string };
-      const requester = parseRequester(envelope.source, instance, this.#operators);
+      const sender = parseRequester(envelope.source, instance, this.#operators);
+      const requester = this.#hasNamedCollectives ? { ...sender, mayNameCollectives: true as const } : sender;
       const answer = this.#handles.get(envelope.type)!.handle(envelope.data as never, { ...turn, speaker: requester, envelope });
       if (answer !== null) {
         this.#relay?.recordClaim(envelope, answer, turn);

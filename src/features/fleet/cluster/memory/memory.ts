@@ -8,6 +8,7 @@ import { Worker } from 'node:worker_threads';
 import { checkOptions, errorMessage, InvalidOptionError, is } from '../../../../core/kernel/index.ts';
 import type { StoreCipher } from '../../../../runtime/embedded/crypto/store-cipher.ts';
 import { type Database, retryDuringOutage } from '../../../../runtime/postgres/index.ts';
+import { isNamedCollective } from '../../../memory/core/sharing/access.ts';
 import type { Memory, MemoryOptions } from '../../../memory/index.ts';
 import { clusterMemoryCipher, passphraseCipher } from '../../../memory/shared/cipher.ts';
 import { FleetMemory, WITHOUT_MODELS } from '../../memory/fleet-memory.ts';
@@ -203,7 +204,7 @@ export async function importMemory(
 
 /**
  * Creates a replica that is backed by PostgreSQL, without opening it. `given` has the user's memory options, and `pending` stores
- * the `ctx.learn` requests that are not yet written. Scopes under `control/` and `collective/` are not stored in the database.
+ * the `ctx.learn` requests that are not yet written. The scopes of federations are not stored in the database.
  */
 async function createReplica(parts: {
   readonly database: Database;
@@ -225,7 +226,8 @@ async function createReplica(parts: {
   const rows = await PostgresRows.open(database, fleet.name);
   const pending = new PendingRows(database, fleet.name, cipher, parts.stopping);
   if (region === undefined) await pending.adopt(home);
-  const stores = [{ rows, cipher, selects: (scope: string) => !/^(control|collective)\//.test(scope) }];
+  const selects = (scope: string): boolean => isNamedCollective(scope) || !/^(control|collective)\//.test(scope);
+  const stores = [{ rows, cipher, selects }];
   // `isAuthoritative` makes every read and write wait for the database. `unlearned` lists the texts that are still pending.
   const options = { shared: { stores, isAuthoritative: true, onProblem }, unlearned: () => pending.unlearned() };
   // A region's replica cannot get the name of another fleet, because fleet names have no underscore.

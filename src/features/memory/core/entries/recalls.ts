@@ -176,7 +176,8 @@ export class Recalls implements MemoryPart {
     const { request, heard: incoming } = pending;
     const { speaker: requester } = incoming;
     const scopes = this.#scopesWithPartitions(pending);
-    const trust = this.#trust.tableFor(requester.name, now);
+    const userScopes = ['instance', 'agent'].map((name) => resolveScopeName(name, requester));
+    const trust = this.#trust.tableFor(requester.name, now, [...userScopes, ...scopes]);
     const payload: memory.RecallSearch = { request, scopes, trust, now, ...(this.#isAgreedOnly ? { isAgreedOnly: true } : {}) };
     out.perform(key, {
       name: memory.RECALL_ACTIVITY,

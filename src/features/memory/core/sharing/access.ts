@@ -8,6 +8,7 @@
  *     …/common                    links to the common memories that were written for that user
  *   agent/<agent>                 all instances of one agent, on every host that replicates the scope
  *   collective/<id>               a federation (a group of agents); observers only read, relays only store and forward
+ *   collective/<name>             in a fleet's memory: any agent that names it, such as for a tenant; never replicated to peers
  *   control/<id>                  that federation's membership, written by its leader
  *   universal                     all agents; a memory is only a proposal until a quorum of hosts has signed it
  *
@@ -79,6 +80,8 @@ const USER_PREFIX = '\u0001user/';
 const AGENT_PATH_CHARS_MAX = 200; // the room that the name of a user's scope leaves for an agent
 const PLAIN_INSTANCE = /^[!-{}~]+$/;
 const HASHED_INSTANCE = /^~[0-9a-f]{40}$/;
+/** `~` occurs in the id of every federation, and `|` would make the scope a partition of another name's. */
+const NAMED_COLLECTIVE = /^collective\/[^|~]+$/;
 
 const READER_ROLES = new Set<memory.FederationRole>(['leader', 'member', 'observer']);
 const WRITER_ROLES = new Set<memory.FederationRole>(['leader', 'member']);
@@ -91,6 +94,8 @@ export interface Requester {
   readonly instance: string;
   /** Whether the sender is an operator: a person or program that administers this host and has full access to it. */
   readonly operator: boolean;
+  /** Set in a fleet's memory. Elsewhere, a name that no federation has is a mistake. */
+  readonly mayNameCollectives?: true;
 }
 
 export function parseRequester(source: string, instance: string | undefined, operators: ReadonlySet<string>): Requester {
@@ -193,6 +198,14 @@ export function baseScopeName(scope: string): string {
   return at === -1 ? scope : scope.slice(0, at);
 }
 
+export function isNamedCollective(scope: string): boolean {
+  return NAMED_COLLECTIVE.test(scope);
+}
+
+function isOpenCollective(requester: Requester, scope: string): boolean {
+  return requester.mayNameCollectives === true && isNamedCollective(scope);
+}
+
 export function isInstanceScope(scope: string): boolean {
   return scope.startsWith('instance/');
 }
@@ -210,12 +223,15 @@ export function mayRead(requester: Requester, scope: string, { members }: ScopeS
   }
   if (requester.operator || baseScopeName(scope) === 'universal') return true;
   if (members !== null) return members.some(({ agent, role }) => agent === requester.name && READER_ROLES.has(role));
+  if (isOpenCollective(requester, scope)) return true;
   return baseScopeName(scope) === `agent/${requester.path}` || scope === instanceScope(requester);
 }
 
 export function mayWrite(requester: Requester, scope: string, settings: ScopeSettings): boolean {
   if (scope.startsWith('control/')) return false;
-  if (settings.members === null) return mayRead(requester, scope, settings) && !scope.startsWith('collective/');
+  if (settings.members === null) {
+    return scope.startsWith('collective/') ? isOpenCollective(requester, scope) : mayRead(requester, scope, settings);
+  }
   return settings.members.some(({ agent, role }) => agent === requester.name && WRITER_ROLES.has(role));
 }
 

@@ -16,7 +16,7 @@ import { LargeMap } from '../../../../core/structures/large-map.ts';
 import type { Vouch } from '../../../../core/trust/index.ts';
 import { Reputation, type Evidence } from '../../../../core/trust/reputation.ts';
 import { trustTable } from '../../../../core/trust/trust-table.ts';
-import { DEFAULT_SCOPE_SETTINGS, mayRead, parseRequester, baseScopeName } from './access.ts';
+import { DEFAULT_SCOPE_SETTINGS, isNamedCollective, isUserScope, mayRead, parseRequester, baseScopeName } from './access.ts';
 import type { MemoryConfig } from '../config.ts';
 import { isVerification, TRUST_HOLDS, TRUST_VOUCH } from '../entries/entry-requests.ts';
 import type { EntryScope } from '../entries/entry-scope.ts';
@@ -52,9 +52,9 @@ export class TrustEvidence implements MemoryPart {
   readonly #claims: LargeMap<string, Claim> = new LargeMap();
   /** Maps a verdict's id to its claim's id. */
   readonly #claimByVerdict: LargeMap<string, string> = new LargeMap();
-  readonly #vouches: Map<string, Vouch> = new Map();
+  readonly #vouches: Map<string, Vouch & Pick<Evidence, 'scope'>> = new Map();
   /**
-   * Cached results of `tableFor`, by reader. Each is valid until the evidence changes or the current time bucket ends. Evidence
+   * Cached results of `tableFor`, by reader and scopes. Each is valid until the evidence changes or the current time bucket ends. Evidence
    * loses weight with age, one bucket at a time.
    */
   readonly #tables: Map<string, { readonly until: Millis; readonly table: Readonly<Record<string, number>> }> = new Map();
@@ -87,7 +87,7 @@ export class TrustEvidence implements MemoryPart {
       if (subject === null || object === null) continue;
       if (relation === TRUST_VOUCH) {
         const trust = Math.min(1000, Math.max(0, Math.trunc(Number(object)) || 0));
-        this.#vouches.set(id, { from: author, to: subject, trust });
+        this.#vouches.set(id, { from: author, to: subject, trust, scope });
         if (this.#vouches.size > VOUCHES_MAX) this.#vouches.delete(this.#vouches.keys().next().value!);
         this.#tables.clear();
       } else if (isVerification(relation)) {
@@ -152,17 +152,24 @@ export class TrustEvidence implements MemoryPart {
     if (this.#vouches.delete(id) || claimId !== undefined) this.#tables.clear();
   }
 
-  /** Returns one reader's trust in each author, in thousandths. The key `*` has the default for all other authors. */
-  tableFor(reader: string, now: Millis): Readonly<Record<string, number>> {
-    const cached = this.#tables.get(reader);
+  /**
+   * Returns one reader's trust in each author, in thousandths. The key `*` has the default for all other authors. Evidence in the
+   * scope of an end user or in a named collective counts only if that scope is among `reached`.
+   */
+  tableFor(reader: string, now: Millis, reached: readonly string[] = []): Readonly<Record<string, number>> {
+    const own = new Set(reached.filter(isSeparate));
+    const key = [reader, ...own].join(' ');
+    const cached = this.#tables.get(key);
     if (cached !== undefined && now < cached.until) return cached.table;
     const { trust } = this.#config;
     const requester = parseRequester(reader, undefined, new Set());
     const readable = (scope: string): boolean => {
+      if (isSeparate(scope)) return own.has(scope);
       const members = scope.startsWith('collective/') ? this.#federations.members(scope.slice('collective/'.length)) : null;
       return mayRead(requester, scope, { ...DEFAULT_SCOPE_SETTINGS, members });
     };
-    const basis = { viewer: reader, vouches: [...this.#vouches.values()], evidence: this.#evidence, readable, now };
+    const vouches = [...this.#vouches.values()].filter(({ scope }) => !isSeparate(scope) || own.has(scope));
+    const basis = { viewer: reader, vouches, evidence: this.#evidence, readable, now };
     const table = { ...trustTable(trust, basis) };
     // For the other members of the reader's federations, use the federation's trust rules. The result is capped by the trust that
     // the federation assigns to that member.
@@ -174,7 +181,11 @@ export class TrustEvidence implements MemoryPart {
     }
     const bucket = trust.model === 'reputation' ? trust.bucket : 86_400_000;
     if (this.#tables.size >= 1024) this.#tables.clear();
-    this.#tables.set(reader, { until: (Math.floor(now / bucket) + 1) * bucket, table });
+    this.#tables.set(key, { until: (Math.floor(now / bucket) + 1) * bucket, table });
     return table;
   }
+}
+
+function isSeparate(scope: string): boolean {
+  return isUserScope(scope) || isNamedCollective(scope);
 }
