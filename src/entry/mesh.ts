@@ -18,6 +18,7 @@ export type {
   CascadeOptions,
   CascadePhase,
   CascadeResult,
+  HandlerDelegateOptions,
   HandlerGatherOptions,
 } from '../features/fleet/engine/definition/mesh-types.ts';
 export {

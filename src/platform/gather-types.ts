@@ -135,6 +135,8 @@ export interface GatherRequest {
   readonly resultHash?: string;
   /** Who asked, for the ledger. */
   readonly from?: string;
+  /** The end user for whom the fleet's agents answer, as in `ctx.message.user`. */
+  readonly user?: string | undefined;
   /** If present, the nodes choose the members, and list only those. */
   readonly choice?: GatherChoice;
 }
@@ -161,6 +163,8 @@ export interface GatherTarget {
   readonly idempotent: boolean;
   /** Set for a person, whom a gather gives more time by default. */
   readonly isPerson?: boolean | undefined;
+  /** Set for an agent of the fleet, whose call is a durable message. */
+  readonly isAgent?: boolean | undefined;
   /** With a `choice`, the members with the lowest ranks are chosen. Absent if the member's node cannot choose. */
   readonly rank?: number | undefined;
   /** With a `choice`, why the member may not be called. `code` is that of the error if no other member may be called either. */

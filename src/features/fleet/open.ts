@@ -109,7 +109,11 @@ async function startInstance(
       ...(hasTopics && (await (await import('./topics/start.ts')).startTopics(context, started))),
       ...flagControl(flagHandlers(definition.flags, started.flags)),
       ...scheduleControl(schedules),
-      forUser: (id) => ({ ...userView(fleet, id), ...scheduleControl(schedules, id) }),
+      forUser: (id) => ({
+        ...userView(fleet, id),
+        ...scheduleControl(schedules, id),
+        delegate: (task, options) => mesh.mesh.delegateFor(id, task, options),
+      }),
       approvalKey: async () => publicApprovalKey(await started.answerToken({ op: 'approval-seed' })),
       name,
       home,

@@ -173,8 +173,8 @@ export type FleetEvent =
 /** A fleet that runs in this process, and accepts contracts of the types `Types`. */
 export interface RunningFleet<Types extends string = string>
   extends Flow<Contract, Types>, FlagControl, ScheduleControl, UserMethods, UserTokenMethods {
-  /** The methods for the messages and schedules of one end user. */
-  forUser(id: string): UserView<Types> & ScheduleControl;
+  /** The methods for the messages, schedules and tasks of one end user. */
+  forUser(id: string): UserView<Types> & ScheduleControl & Pick<FleetMesh, 'delegate'>;
   /** The fleet's name. */
   readonly name: string;
   /** The absolute path of the state directory. */

@@ -56,8 +56,8 @@ export interface FleetClient extends FlagControl, MessageMethods, ScheduleContro
   signal(id: string, signal: string, data?: unknown, key?: string): Promise<boolean>;
   /** Cancels a message. False if it has ended or is unknown. */
   cancel(id: string): Promise<boolean>;
-  /** The methods for the messages and schedules of one end user. */
-  forUser(id: string): Pick<FleetClient, UserMethodName> & ScheduleControl;
+  /** The methods for the messages, schedules and tasks of one end user. */
+  forUser(id: string): Pick<FleetClient, UserMethodName> & ScheduleControl & Pick<FleetMesh, 'delegate'>;
   /** The messages that wait for approval. */
   approvals(): Promise<readonly ApprovalRequest[]>;
   /** Queue lengths, counts and latencies for each agent. */
@@ -102,9 +102,10 @@ export function createFleetClient(
     schedules: (query) => connection.request({ op: 'schedules', ...query }),
     schedule: (fields) => connection.request({ op: 'schedule', ...fields }),
   };
+  const mesh = createMeshClient(connection);
   const client: FleetClient = {
     name: connection.fleet.name,
-    mesh: createMeshClient(connection),
+    mesh,
     ...flagControl({
       flags: () => connection.request({ op: 'flags' }),
       flag: (fields) => connection.request({ op: 'flag', ...fields }),
@@ -123,7 +124,11 @@ export function createFleetClient(
       return client.result<never>(receipt.id);
     },
     ...scheduleControl(schedules),
-    forUser: (id) => ({ ...userView(client, id), ...scheduleControl(schedules, id) }),
+    forUser: (id) => ({
+      ...userView(client, id),
+      ...scheduleControl(schedules, id),
+      delegate: (task, options) => mesh.delegateFor(id, task, options),
+    }),
     async result(id, callOptions = {}) {
       checkArgument('result', 'id', id, aMessageId);
       const aSignal = is.rule('an AbortSignal', (value) => value instanceof AbortSignal);

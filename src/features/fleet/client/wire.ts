@@ -72,6 +72,7 @@ export interface FleetRequests extends TokenRequests, FlagRequests, ScheduleRequ
   'mesh-2'(request: MeshRequest): unknown;
   gather(request: GatherWireRequest): unknown;
   delegate(request: DelegateRequest): unknown;
+  'user-delegate'(request: DelegateRequest): unknown;
   /** Who got the task with this key. The answer is null until a member is chosen. */
   assignment(request: { key: string }): Assignment | null;
 }

@@ -4,7 +4,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { checkArgument, checkOptions, is } from '../../../core/kernel/index.ts';
-import type { Contract } from '../../../core/protocol/index.ts';
+import { type Contract, userKey } from '../../../core/protocol/index.ts';
 import { anAction } from '../engine/definition/member-rules.ts';
 import { acceptPayload } from '../engine/storage/payloads.ts';
 import type { ActRequest, MeshHealth } from '../../mesh/core/index.ts';
@@ -14,6 +14,7 @@ import type { CascadeListing, PhaseFields } from './cascade.ts';
 import type { ChoosingGather } from './gather/gather-method.ts';
 import { aContractType, aMemberName } from './members/member-lines.ts';
 import type { ActOptions, ActResult, CascadeOptions, CascadeResult, FleetMesh, MeshMember, RevokedKey } from './types.ts';
+import type { MeshDelegateOptions, MeshDelegateResult } from './verb-types.ts';
 import { activeTrace } from '../../../platform/tracing/spans.ts';
 
 const CANCEL_MS = 5_000;
@@ -24,6 +25,8 @@ export interface MeshClient extends FleetMesh {
    */
   actByType(type: string, payload: unknown, options?: ActOptions): Promise<ActResult>;
   cascadeByType(type: string, payload: unknown, options?: CascadeOptions): Promise<CascadeResult>;
+  /** The `delegate` of `forUser(user)`. */
+  delegateFor(user: string, task: string, options?: MeshDelegateOptions): Promise<MeshDelegateResult>;
 }
 
 /**
@@ -82,6 +85,7 @@ export function meshFromTransport(
     broadcast: async (text, options) => (await import('./verbs.ts')).broadcast(transport, text, options),
     ask: async (text, options) => (await import('./verbs.ts')).ask(transport, text, options),
     delegate: async (text, options) => (await import('./verbs.ts')).delegate(transport, text, options),
+    delegateFor: async (user, text, options) => (await import('./verbs.ts')).delegate(transport, text, options, userKey(user)),
     async cascade(contract, payload, options) {
       checkArgument('cascade', 'contract', contract, anAction);
       return cascade(contract.type, acceptPayload(payload, contract.type, contract), options);

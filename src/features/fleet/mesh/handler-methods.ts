@@ -1,12 +1,12 @@
 /**
- * Implements `ctx.act`, `ctx.cascade` and `ctx.gather`, with which a handler starts an operation of the mesh. Each is a call of
- * the system agent `skein-mesh`, so the handler is suspended like any other caller, while that agent runs the operation under an
- * id that is the same in every attempt.
+ * Implements `ctx.act`, `ctx.cascade`, `ctx.gather` and `ctx.delegate`, with which a handler starts an operation of the mesh. Each is
+ * a call of the system agent `skein-mesh`, so the handler is suspended like any other caller, while that agent runs the operation
+ * under an id that is the same in every attempt.
  */
 import { checkArgument, checkOptions, type Id, is, type OptionRules, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
 import { aContract, type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 import type { GatherResult } from '../../../platform/gather-types.ts';
-import { anAction } from '../engine/definition/member-rules.ts';
+import { anAction, Delegate } from '../engine/definition/member-rules.ts';
 import { findInvalidReserve } from '../engine/core/limits/budgets.ts';
 import { MESH_AGENT, MESH_TYPE } from '../engine/core/plan.ts';
 import type { Agent, AgentContext } from '../engine/index.ts';
@@ -17,6 +17,7 @@ import type { ExternalResult } from '../keys/external-result.ts';
 import { handlerOperationId } from '../names.ts';
 import { ACT_RULES, CASCADE_RULES } from './requests.ts';
 import type { ActResult, CascadeResult } from './types.ts';
+import type { MeshDelegateResult } from './verb-types.ts';
 import { withGivenData } from '../engine/storage/data-hash.ts';
 import { withWork, WORK_KEY_PREFIX } from '../engine/execution/work-ids.ts';
 
@@ -26,9 +27,11 @@ import { withWork, WORK_KEY_PREFIX } from '../engine/execution/work-ids.ts';
  */
 const ATTEMPTS_WITHOUT_MEMBERS = 5;
 const FINAL_CODES: ReadonlySet<string> = new Set(['invalid-data', 'invalid-option', 'conflict', 'degraded']);
+/** Why no member can take a task. Only a person can change that. */
+const TASK_REFUSALS: ReadonlySet<string> = new Set(['denied', 'over-budget']);
 
 interface Request {
-  readonly kind: 'act' | 'cascade' | 'gather';
+  readonly kind: 'act' | 'cascade' | 'gather' | 'delegate';
   readonly type: string;
   readonly data: unknown;
   readonly options: unknown;
@@ -55,10 +58,17 @@ export interface HandlerMesh {
   acceptResult?(result: ExternalResult): Promise<void>;
 }
 
-const MeshCall: Contract<Request> = defineContract(
+/** A request of the kind `keep` has its `data` as its result. That stores a user's data where their export and erasure reach it. */
+const MeshCall: Contract<Omit<Request, 'kind'> & { readonly kind: Request['kind'] | 'keep' }> = defineContract(
   MESH_TYPE,
   Type.Object({
-    kind: Type.Union([Type.Literal('act'), Type.Literal('cascade'), Type.Literal('gather')]),
+    kind: Type.Union([
+      Type.Literal('act'),
+      Type.Literal('cascade'),
+      Type.Literal('gather'),
+      Type.Literal('delegate'),
+      Type.Literal('keep'),
+    ]),
     type: Type.String(),
     data: Type.Unknown(),
     options: Type.Unknown(),
@@ -73,7 +83,9 @@ const MeshCall: Contract<Request> = defineContract(
  */
 export const gatheredContracts: Map<string, Contract> = new Map();
 
+const { members, labels, timeoutMs, priority, approvedBy } = ACT_RULES;
 const RULES = {
+  delegate: handlerOptionRules({ members, labels, capability: is.text, timeoutMs, priority, approvedBy }),
   act: handlerOptionRules(ACT_RULES),
   cascade: handlerOptionRules(CASCADE_RULES),
   gather: handlerOptionRules({ ...GATHER_RULES, agreeOn: is.text }),
@@ -83,7 +95,7 @@ export function meshMethods({ call, message }: AgentContext, caller: string): Pi
   const method =
     (kind: Request['kind']) =>
     async (contract: Contract, payload: unknown, given: object = {}): Promise<never> => {
-      checkArgument(kind, 'contract', contract, kind === 'gather' ? aContract : anAction);
+      checkArgument(kind, 'contract', contract, kind === 'act' || kind === 'cascade' ? anAction : aContract);
       checkOptions(kind, given, RULES[kind]);
       const { type } = contract;
       const options = 'at' in given && given.at instanceof Date ? { ...given, at: given.at.getTime() } : given;
@@ -97,7 +109,11 @@ export function meshMethods({ call, message }: AgentContext, caller: string): Pi
       }
       return result as never;
     };
-  return { act: method('act'), cascade: method('cascade'), gather: method('gather') };
+  const delegate: AgentContext['delegate'] = async (text, options) => {
+    checkArgument('delegate', 'task', text, is.text);
+    return method('delegate')(Delegate, { text, from: caller, taskId: '' }, options); // the operation's id gives the task's
+  };
+  return { act: method('act'), cascade: method('cascade'), gather: method('gather'), delegate };
 }
 
 export function meshAgent(mesh: HandlerMesh | undefined, partition: number): Agent {
@@ -106,24 +122,25 @@ export function meshAgent(mesh: HandlerMesh | undefined, partition: number): Age
   const limits = { concurrency: Infinity, waitingMax: Infinity, timeoutMs: Infinity, maxAttempts: 100, breaker: false } as const;
   return agent(MESH_AGENT, { offers: [MeshCall], ...limits }, async (request, ctx) => {
     const { kind, type } = request;
+    if (kind === 'keep') return request.data;
     if (mesh === undefined) {
       throw new NonRetryableError(`a simulation has no members for ctx.${kind} of ${type}: answer it with the option onMesh`);
     }
     const { id: messageId, workId, correlation, user } = ctx.message;
     // Choose the operation's id. If this call was cancelled and its caller is retried, the call keeps its message id but gets a
-    // new idempotency key. A gather should then run again, so its id derives from the key. An action must never be repeated, so
-    // its id derives from the work id or message id.
-    const call = kind === 'gather' ? sha256Hex(ctx.idempotencyKey).slice(0, 32) : (workId ?? messageId);
+    // new idempotency key. A gather or a task should then run again, so its id derives from the key. An action must never be
+    // repeated, so its id derives from the work id or message id.
+    const call = kind === 'gather' || kind === 'delegate' ? sha256Hex(ctx.idempotencyKey).slice(0, 32) : (workId ?? messageId);
     const id = handlerOperationId({ ...request, partition }, workId === undefined ? call : WORK_KEY_PREFIX + call);
     // Drop the option `reserve`: it reserves budget for the calling handler, and is not an option of the operation.
     const { reserve: _, ...options } = request.options as Record<string, unknown>;
-    const operation = { ...request, options, id, correlation, user };
+    const operation = { ...request, kind, options, id, correlation, user };
     ctx.onAbort(`abort ${kind}`, () => mesh.abort(operation));
     const result = await ctx.step(kind, ({ signal }) =>
       mesh.run(operation, signal).catch((error: unknown) => {
         if (!(error instanceof SkeinError)) throw error;
         const isFinal = error.code === 'no-members' ? ctx.attempt >= ATTEMPTS_WITHOUT_MEMBERS : FINAL_CODES.has(error.code);
-        throw isFinal ? new NonRetryableError(error.message) : error;
+        throw isFinal || (kind === 'delegate' && TASK_REFUSALS.has(error.code)) ? new NonRetryableError(error.message) : error;
       }),
     );
     await ctx.step(`${kind} ${type}`, () => summarize(result ?? {}), { ledger: true });
@@ -140,7 +157,9 @@ function summarize({
   invited,
   completed,
   phases,
-}: Partial<ActResult & CascadeResult & GatherResult>): unknown {
+  outcome,
+  member,
+}: Partial<ActResult & CascadeResult & GatherResult & MeshDelegateResult>): unknown {
   const summary = {
     decision,
     reached,
@@ -149,6 +168,8 @@ function summarize({
     answered: answers?.length,
     invited: counts?.invited ?? invited,
     phases: phases?.length,
+    outcome,
+    member,
   };
   return Object.fromEntries(Object.entries(summary).filter(([, value]) => value !== undefined));
 }

@@ -16,7 +16,7 @@ import {
 } from '../../../core/kernel/index.ts';
 import { acceptPayload } from '../engine/storage/payloads.ts';
 import type { FleetEvent } from '../types.ts';
-import { meshFromTransport } from './api.ts';
+import { type MeshClient, meshFromTransport } from './api.ts';
 import type { MeshRequest } from './requests.ts';
 import type { Assignment, DelegateRequest } from './gather/delegation-wire.ts';
 import type { Delegations } from './gather/delegations.ts';
@@ -25,7 +25,7 @@ import type { GatherWireRequest } from './gather/gather-wire.ts';
 import { writeLine } from './members/lines.ts';
 import type { MeshNode, MeshNodeOptions } from './node.ts';
 import { listenForMembers } from './members/socket.ts';
-import type { ActOptions, FleetMesh } from './types.ts';
+import type { ActOptions } from './types.ts';
 import { unlessAborted } from '../client/abort.ts';
 import { operationCaller, TASK_PREFIX } from '../names.ts';
 import type { ServedTokens } from '../users/methods.ts';
@@ -46,7 +46,7 @@ export interface MeshServiceOptions extends Omit<MeshNodeOptions, 'checkMemberTo
 }
 
 export class MeshService implements HandlerMesh {
-  readonly mesh: FleetMesh;
+  readonly mesh: MeshClient;
   readonly #options: MeshServiceOptions;
   readonly #gathers: FleetGathers;
   /** The actions whose budget check is in progress, by id, so that they can be cancelled. */
@@ -109,7 +109,7 @@ export class MeshService implements HandlerMesh {
   /** Handles one request. `isHandler` marks the request of a handler, which the flow has already checked against the budgets. */
   async answer(incoming: MeshRequest | GatherWireRequest | DelegateRequest, isHandler = false): Promise<unknown> {
     if (incoming.op === 'gather') return this.#gathers.answer(incoming);
-    if (incoming.op === 'delegate') return (await this.#openDelegations()).answer(incoming);
+    if ('task' in incoming) return (await this.#openDelegations()).answer(incoming);
     if (incoming.do === 'cancel' && incoming.id.startsWith(TASK_PREFIX)) {
       return (await this.#openDelegations()).cancel(incoming.id);
     }
@@ -165,10 +165,11 @@ export class MeshService implements HandlerMesh {
     return (await this.#openDelegations()).assignment(key);
   }
 
-  /** Runs the action, cascade or gather that a handler has requested. */
+  /** Runs the action, cascade, gather or task that a handler has requested. */
   async run(operation: HandlerOperation, signal: AbortSignal): Promise<unknown> {
     const { kind, id, type, data } = operation;
     if (kind === 'gather') return this.#gathers.run(operation, signal);
+    if (kind === 'delegate') return (await this.#openDelegations()).handlerTasks.run(operation, signal);
     if (operation.user !== undefined && (operation.options as ActOptions).keep === true) {
       throw new InvalidOptionError(
         `${kind}: an end user's message cannot keep ${type}, because members would still get it after the user is erased: keep it from a message without a user`,
@@ -188,6 +189,7 @@ export class MeshService implements HandlerMesh {
   async abort(operation: HandlerOperation): Promise<void> {
     const { kind, id } = operation;
     if (kind === 'gather') return this.#gathers.abort(operation);
+    if (kind === 'delegate') return (await this.#openDelegations()).handlerTasks.abort(operation);
     const node = await this.#ensureStarted();
     for (const one of kind === 'act' ? [id] : (await import('./cascade.ts')).phaseIds(id)) node.cancel(one);
   }
@@ -253,6 +255,7 @@ export class MeshService implements HandlerMesh {
       ({ Delegations }) =>
         new Delegations({
           gathers: this.#gathers,
+          flow: this.#options.calls,
           store: async (id, records) => (await this.#ensureStarted()).storeParts(id, records),
           cluster: this.#options.cluster,
           warn: this.#warn,

@@ -1,5 +1,8 @@
 /** The options and results of `mesh.broadcast`, `mesh.ask` and `mesh.delegate`, which send an operator's text to members. */
 import type { GatherAmount, GatherOptions } from '../../../platform/gather-types.ts';
+import type { MemberFailure, MeshDelegateResult } from '../engine/definition/mesh-types.ts';
+
+export type { MemberFailure, MeshDelegateResult };
 
 /** The options that `broadcast`, `ask` and `delegate` share. A member must match each selector that is given. */
 export interface MeshTextOptions extends Pick<GatherOptions, 'priority' | 'approvedBy'> {
@@ -35,16 +38,6 @@ export interface MeshAskOptions extends MeshTextOptions, Pick<GatherOptions, 'qu
 export interface MeshDelegateOptions extends MeshTextOptions {
   /** A repeated key waits for the first task and returns its result. Nothing runs again. */
   readonly idempotencyKey?: string;
-}
-
-/** A member that threw, was refused or was lost. */
-export interface MemberFailure {
-  /** The member's name. */
-  readonly member: string;
-  /** Its node, or null in an embedded fleet. */
-  readonly node: string | null;
-  /** The error's message. */
-  readonly error: string;
 }
 
 /** How a broadcast ended. Each invited member is counted in `received`, or listed in `inInbox`, `failures` or `unanswered`. */
@@ -105,29 +98,6 @@ export interface MeshAskResult {
   readonly durationMs: number;
 }
 
-/** How a delegated task ended. */
-export interface MeshDelegateResult {
-  /** Names the last attempt in the ledger and for `skein proof`. */
-  readonly id: string;
-  /**
-   * `failed`: the member threw or was lost. `timeout`: its call was aborted at the time limit. `unknown`: it was cancelled, or
-   * the process that ran the delegation ended first. In all three cases the member may have done some or all of the work.
-   */
-  readonly outcome: 'done' | 'failed' | 'timeout' | 'unknown';
-  /** The member that had the task last. With `unknown`, the one that had it first. */
-  readonly member: string;
-  /** Its node, or null in an embedded fleet and for an agent that handles messages. */
-  readonly node: string | null;
-  /** The whole answer, if the task is `done`. */
-  readonly value?: unknown;
-  /** Why it is not `done`. */
-  readonly error?: string;
-  /** The idempotent members that had the task before and failed. */
-  readonly failures: readonly MemberFailure[];
-  /** The milliseconds that it took. Null with `unknown`. */
-  readonly durationMs: number | null;
-}
-
 /** The methods of a fleet's mesh that send a text. Members take part by offering `Broadcast`, `Ask` or `Delegate`. */
 export interface MeshTextMethods {
   /**
@@ -144,7 +114,7 @@ export interface MeshTextMethods {
   ask(question: string, options?: MeshAskOptions): Promise<MeshAskResult>;
   /**
    * Gives a task to the member that offers `Delegate` and will probably answer first, and waits for its answer. Another member gets
-   * the task only if the first fails and both are `idempotent`.
+   * the task only if the first fails and both are `idempotent`. Inside a handler, the task belongs to the message's end user.
    *
    * @throws SkeinError as `ask` does; with the code `conflict` if the idempotency key was used with another task, or its result is no
    * longer stored; and with `unreachable` if `signal` could not cancel the task.

@@ -14,11 +14,14 @@ import {
   is,
   type Json,
   type OptionRules,
+  sha256Hex,
   SkeinError,
 } from '../../../core/kernel/index.ts';
+import { userHash } from '../../../core/protocol/user-key.ts';
 import type { GatherChoice, GatherFailure, GatherResult } from '../../../platform/gather-types.ts';
 import { activeTrace } from '../../../platform/tracing/spans.ts';
 import { Ask, Broadcast } from '../engine/definition/member-rules.ts';
+import { handlerUser } from '../engine/execution/handler-user.ts';
 import { acceptPayload } from '../engine/storage/payloads.ts';
 import { GATHER_RULES } from '../../mesh/gather/options.ts';
 import { amountToCount } from '../../mesh/gather/tally.ts';
@@ -27,6 +30,7 @@ import { runJob } from '../users/jobs.ts';
 import { ACT_RULES, findAway, pickScope, type VerbTransport } from './requests.ts';
 import { selectorNames } from './cascade.ts';
 import { isChosen, memberKey, noMemberError } from './gather/gather-choice.ts';
+import { TASK_TIMEOUT_MS } from './gather/task-attempts.ts';
 import { byName } from './members/member-info.ts';
 import type { ActResult, MeshMember } from './types.ts';
 import type {
@@ -41,7 +45,6 @@ import type {
 } from './verb-types.ts';
 
 const SAMPLE = 100;
-const TASK_TIMEOUT_MS = 300_000;
 const CANCEL_MS = 10_000;
 /** The quorum of a broadcast's action. It is one member, because a member that fails must not keep the text from the others. */
 const ANY_MEMBER = 1e-9;
@@ -99,21 +102,27 @@ export async function delegate(
   { send }: VerbTransport,
   text: string,
   given: MeshDelegateOptions = {},
+  forUser?: string,
 ): Promise<MeshDelegateResult> {
   checkArgument('delegate', 'task', text, is.text);
   checkOptions<MeshDelegateOptions>('delegate', given, DELEGATE_RULES);
   const { choice, from, options } = splitOptions(given);
-  const { idempotencyKey: key = randomUUID(), signal: aborted, timeoutMs: limitMs = TASK_TIMEOUT_MS, ...admission } = options;
+  const { idempotencyKey = randomUUID(), signal: aborted, timeoutMs: limitMs = TASK_TIMEOUT_MS, ...admission } = options;
   acceptPayload(text, 'the task');
   aborted?.throwIfAborted();
-  const task = { key, text, from, choice, admission, timeoutMs: limitMs, trace: activeTrace() };
+
+  const user = forUser ?? handlerUser();
+  const key = user === undefined ? idempotencyKey : `user-${userHash(user)}/${sha256Hex(idempotencyKey)}`;
+  const owner = user !== undefined && { user, ...(forUser === undefined && { commonKey: idempotencyKey }) };
+  const task = { key, ...owner, text, from, choice, admission, timeoutMs: limitMs, trace: activeTrace() };
+  const op = user === undefined ? 'delegate' : 'user-delegate';
   try {
-    return await runJob((job) => send({ op: 'delegate', wait: true, task, ...job }, aborted));
+    return await runJob((job) => send({ op, wait: true, task, ...job }, aborted));
   } catch (error) {
     if (aborted?.aborted !== true) throw error;
     const cancel = { op: 'mesh', do: 'cancel', id: TASK_PREFIX + key } as const;
     if ((await send(cancel, AbortSignal.timeout(CANCEL_MS)).catch(() => false)) === true) throw error;
-    const message = `the task could not be cancelled, and may still be running: repeat it with the idempotency key ${key}`;
+    const message = `the task could not be cancelled, and may still be running: repeat it with the idempotency key ${idempotencyKey}`;
     throw new SkeinError('unreachable', message, { cause: error });
   }
 }

@@ -28,8 +28,8 @@ export interface SimulateOptions {
   readonly flags?: Readonly<Record<string, FlagValue>>;
   /** Answers `ctx.call` for contracts that no agent of the fleet offers. Default: such a call fails. */
   readonly onCall?: (type: string, data: unknown) => unknown;
-  /** Returns the result of `ctx.act`, `ctx.cascade` or `ctx.gather`, because a simulation has no members. Default: they fail. */
-  readonly onMesh?: (kind: 'act' | 'cascade' | 'gather', type: string, data: unknown) => unknown;
+  /** Returns the result of `ctx.act`, `cascade`, `gather` or `delegate`, because a simulation has no members. Default: they fail. */
+  readonly onMesh?: (kind: 'act' | 'cascade' | 'gather' | 'delegate', type: string, data: unknown) => unknown;
 }
 
 /** What happened in one simulated run. */

@@ -11,7 +11,15 @@ import type { DeliveryOptions, EmitOptions } from '../client/send-options.ts';
 import type { PostgresClient, PostgresPool } from '../transactions/types.ts';
 import type { Duration } from './duration.ts';
 import type { GatherResult } from '../../../../platform/gather-types.ts';
-import type { ActOptions, ActResult, CascadeOptions, CascadeResult, HandlerGatherOptions } from './mesh-types.ts';
+import type {
+  ActOptions,
+  ActResult,
+  CascadeOptions,
+  CascadeResult,
+  HandlerDelegateOptions,
+  HandlerGatherOptions,
+  MeshDelegateResult,
+} from './mesh-types.ts';
 
 export type { Duration };
 
@@ -390,6 +398,18 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
     payload: NoInfer<T | I>,
     options?: HandlerGatherOptions & Pick<StepOptions, 'reserve'>,
   ) => Promise<GatherResult<R>>;
+  /**
+   * Gives a task to one member that offers `Delegate`, like `mesh.delegate`, and waits durably for the outcome. The task belongs to
+   * this message's user, and is cancelled with the message. Needs `fleet()`.
+   *
+   * @throws MessageFailedError if no member can take it.
+   * @example
+   * const { outcome, value } = await ctx.delegate('Summarize the open invoices', { capability: 'billing' });
+   */
+  readonly delegate: (
+    task: string,
+    options?: HandlerDelegateOptions & Pick<StepOptions, 'reserve'>,
+  ) => Promise<MeshDelegateResult>;
   /** Checks a tool call against the fleet's policy, and waits durably if it needs a person's approval. Needs `fleet()`. */
   readonly authorize: (tool: string, input: unknown, options?: AuthorizeOptions) => Promise<Authorization>;
   /**

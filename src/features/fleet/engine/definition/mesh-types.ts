@@ -187,3 +187,48 @@ export interface HandlerGatherOptions extends Omit<GatherOptions, 'agreeOn' | 's
    */
   readonly agreeOn?: string;
 }
+
+/** The options of `ctx.delegate`. */
+export interface HandlerDelegateOptions extends Pick<GatherOptions, 'priority' | 'approvedBy'> {
+  /** Only members that match one of these: the name of a member, agent, cluster or sector, or a class such as `class/A`. */
+  readonly members?: readonly string[];
+  /** Only members with all of these labels. */
+  readonly labels?: Readonly<Record<string, string>>;
+  /** Only members whose label `capability` has this value, or that offer or act on a contract of this name or type. */
+  readonly capability?: string;
+  /** The time limit in milliseconds. Default: 300,000. */
+  readonly timeoutMs?: number;
+}
+
+/** A member that threw, was refused or was lost. */
+export interface MemberFailure {
+  /** The member's name. */
+  readonly member: string;
+  /** Its node, or null in an embedded fleet. */
+  readonly node: string | null;
+  /** The error's message. */
+  readonly error: string;
+}
+
+/** How a delegated task ended. */
+export interface MeshDelegateResult {
+  /** Names the last attempt in the ledger and for `skein proof`. */
+  readonly id: string;
+  /**
+   * `failed`: the member threw or was lost. `timeout`: its call was aborted at the time limit. `unknown`: it was cancelled, or
+   * the process that ran the delegation ended first. In all three cases the member may have done some or all of the work.
+   */
+  readonly outcome: 'done' | 'failed' | 'timeout' | 'unknown';
+  /** The member that had the task last. With `unknown`, the one that had it first. */
+  readonly member: string;
+  /** Its node, or null in an embedded fleet and for an agent that handles messages. */
+  readonly node: string | null;
+  /** The whole answer, if the task is `done`. */
+  readonly value?: unknown;
+  /** Why it is not `done`. */
+  readonly error?: string;
+  /** The idempotent members that had the task before and failed. */
+  readonly failures: readonly MemberFailure[];
+  /** The milliseconds that it took. Null with `unknown`. */
+  readonly durationMs: number | null;
+}

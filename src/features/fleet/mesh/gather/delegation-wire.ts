@@ -4,9 +4,9 @@ import type { GatherChoice, GatherOptions } from '../../../../platform/gather-ty
 import type { JobRequest } from '../../users/jobs.ts';
 import type { MeshDelegateResult } from '../verb-types.ts';
 
-/** A client repeats this request until it has the whole result. */
+/** A client repeats this request until it has the whole result. A user's task has its own `op`, which earlier releases refuse. */
 export interface DelegateRequest extends JobRequest {
-  readonly op: 'delegate';
+  readonly op: 'delegate' | 'user-delegate';
   readonly wait: true;
   readonly task: Task;
 }
@@ -16,10 +16,18 @@ export interface Assignment extends Pick<MeshDelegateResult, 'id' | 'member' | '
   readonly session: string | null;
   readonly deadline: number;
   readonly isPerson?: true;
+  /** For a handler's task. */
+  readonly isIdempotent?: boolean;
+  readonly isAgent?: boolean;
 }
 
 export interface Task {
+  /** A user's is in their namespace. */
   readonly key: string;
+  /** The end user, as a `userKey`. */
+  readonly user?: string;
+  /** For a user that the task has from a handler: the key as given, under which 0.7.0 may have begun the task. */
+  readonly commonKey?: string;
   readonly text: string;
   readonly from: string;
   readonly choice: GatherChoice;

@@ -18,38 +18,35 @@ import {
 } from '../../../../core/kernel/index.ts';
 import type { GatherTarget } from '../../../../platform/gather-types.ts';
 import { Delegate } from '../../engine/definition/member-rules.ts';
-import type { ActResult, BeginRecord, OperationRecords } from '../../../mesh/core/index.ts';
+import { newId } from '../../engine/client/real-time.ts';
+import { MESH_TYPE } from '../../engine/core/plan.ts';
+import type { OperationRecords } from '../../../mesh/core/index.ts';
 import type { ClusterNode } from '../../cluster/types.ts';
 import { TASK_PREFIX } from '../../names.ts';
 import { Jobs } from '../../users/jobs.ts';
 import type { Assignment, DelegateRequest, Task } from './delegation-wire.ts';
 import type { FleetGathers } from './gather.ts';
-import { memberKey } from './gather-choice.ts';
-import type { MemberFailure, MeshDelegateResult } from '../verb-types.ts';
+import type { AgentCalls } from './gather-agents.ts';
+import { HandlerTasks } from './handler-tasks.ts';
+import { type Ending, readEnding, runAttempts } from './task-attempts.ts';
+import { beginRecords, finalRecords, operationId, type StoredOutcome, type TaskRecords, withoutContent } from './task-records.ts';
+import type { MeshDelegateResult } from '../verb-types.ts';
 
-const ATTEMPTS_MAX = 3;
 const POLL_MS = 250;
 const CANCEL_MS = 5_000;
 /** How long after a task's time limit another node still waits for its result to be stored. */
 const RESULT_GRACE_MS = 30_000;
 
-/**
- * A task's parts are those of an action without members, so that every release can record, recover and prune them. The ledger gets
- * only a hash of a result's `members`, which is why the answer is kept there.
- */
-interface TaskRecords extends OperationRecords {
-  readonly begin?: BeginRecord & { readonly assignment?: Assignment };
-  readonly result?: ActResult & { readonly members: readonly (ActResult['members'][number] & { task?: MeshDelegateResult })[] };
-}
-
 export interface DelegationOptions {
   readonly gathers: FleetGathers;
+  readonly flow: Promise<AgentCalls>;
   readonly store: (id: string, records: OperationRecords) => Promise<OperationRecords>;
   readonly cluster: Pick<ClusterNode, 'name' | 'nodes' | 'ask'> | undefined;
   readonly warn: (detail: string) => void;
 }
 
 export class Delegations {
+  readonly handlerTasks: HandlerTasks;
   readonly #options: DelegationOptions;
   readonly #jobs = new Jobs();
   /** By `run`: each task that this process has begun, or is about to, and whose result it has not stored yet. */
@@ -59,6 +56,7 @@ export class Delegations {
 
   constructor(options: DelegationOptions) {
     this.#options = options;
+    this.handlerTasks = new HandlerTasks(options.gathers, (key, records) => this.#store({ key }, records));
   }
 
   answer({ job, from, task }: DelegateRequest): Promise<unknown> {
@@ -100,6 +98,10 @@ export class Delegations {
     this.#running.set(run, { id: operationId(task.key), cancelled });
     try {
       await earlier?.catch(() => {});
+      const common = { ...task, key: task.commonKey ?? task.key };
+      if (task.commonKey !== undefined && (await this.#store(common, {})).begin?.digest === digestOf(task)) {
+        return await this.#follow(common);
+      }
       const isNew = (await this.#store(task, {})).begin === undefined;
       return (isNew ? await this.#run(task, run, cancelled.signal) : null) ?? (await this.#follow(task));
     } finally {
@@ -109,75 +111,71 @@ export class Delegations {
 
   /** Returns null if another request has begun the task first. */
   async #run(task: Task, run: string, signal: AbortSignal): Promise<MeshDelegateResult | null> {
-    const { key, text, from, choice, admission, timeoutMs, trace } = task;
-    const startedAt = performance.now();
-    const failures: MemberFailure[] = [];
-    const taskId = sha256Hex(key).slice(0, 32);
+    const { key, user, text, from, admission, timeoutMs, trace } = task;
+    const data = { text, from, taskId: sha256Hex(key).slice(0, 32) };
     const deadline = Date.now() + timeoutMs;
-    let last: Omit<MeshDelegateResult, 'failures' | 'durationMs'> | null = null;
-    for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt += 1) {
+    const result = await runAttempts(task, async (number, choice, leftMs) => {
       const id = randomUUID();
       const state: { target?: GatherTarget; isTaken?: true } = {};
       const assign = async (target: GatherTarget): Promise<void> => {
         const chosen = { id, member: target.name, node: target.node ?? null, deadline };
-        if (attempt === 1 && !(await this.#begin(task, run, target.isPerson === true ? { ...chosen, isPerson: true } : chosen))) {
+        if (number === 1 && !(await this.#begin(task, run, target.isPerson === true ? { ...chosen, isPerson: true } : chosen))) {
           state.isTaken = true;
           throw new SkeinError('conflict', 'another request has begun the task');
         }
         state.target = target;
       };
-      const earlier: MemberFailure[] =
-        last === null ? [] : [...failures, { member: last.member, node: last.node, error: last.error! }];
-      const failed = earlier.map(({ member, node }) => memberKey(member, node));
-      const request = {
-        id,
-        type: Delegate.type,
-        data: { text, from, taskId },
-        from,
-        choice: { ...choice, count: 1, isTask: true, ...(last !== null && { failed }) },
-        ...(trace && { trace }),
-      };
-      const leftMs = Math.max(1, timeoutMs - (performance.now() - startedAt));
-      let ending: Pick<MeshDelegateResult, 'outcome' | 'value' | 'error'>;
+
+      const request = { id, type: Delegate.type, data, from, user, choice, ...(trace && { trace }) };
+      let ending: Ending;
       try {
-        const result = await this.#options.gathers.runOne(request, { ...admission, timeoutMs: leftMs, signal }, assign);
-        const answer = result.answers[0];
-        const failure = result.failures[0];
-        if (answer !== undefined) {
-          ending = { outcome: 'done', value: answer.value };
-        } else if (failure !== undefined) {
-          ending = { outcome: 'failed', error: failure.error };
-        } else {
-          ending = {
-            outcome: 'timeout',
-            error: `it did not answer within ${timeoutMs} ms; timeoutMs or --timeout raises the limit`,
-          };
-        }
+        ending = readEnding(
+          await this.#options.gathers.runOne(request, { ...admission, timeoutMs: leftMs, signal }, assign),
+          timeoutMs,
+        );
       } catch (error) {
-        if (state.isTaken === true) return null;
-        if (state.target === undefined && last === null) throw error;
-        if (state.target === undefined) break; // no other member can take it, so the last failure stands
+        if (state.target === undefined && number === 1 && state.isTaken !== true) throw error;
+        if (state.target === undefined) return null;
         ending = { outcome: 'unknown', error: errorMessage(error) };
       }
       const { name: member, node = null, idempotent } = state.target!;
-      failures.splice(0, Infinity, ...earlier);
-      last = { id, member, node, ...ending };
-      if (ending.outcome !== 'failed' || !idempotent) break;
-    }
-    const result = { ...last!, failures, durationMs: performance.now() - startedAt };
-    await this.#store(task, finalRecords(task, result)).catch((error: unknown) =>
+      return { id, member, node, ...ending, isIdempotent: idempotent };
+    });
+    if (result === null) return null;
+
+    await this.#storeResult(task, result).catch((error: unknown) =>
       this.#options.warn(`the result of the task ${result.id} was not stored, so a repeat will lack it: ${errorMessage(error)}`),
     );
     return result;
   }
 
+  /** A user's answer becomes the result of a message of theirs, so that it is exported and erased with them. */
+  async #storeResult(task: Task, result: MeshDelegateResult): Promise<unknown> {
+    const { user } = task;
+    if (user === undefined) return this.#store(task, finalRecords(task, result));
+    const id = newId();
+    const value = { kind: 'keep', type: Delegate.type, data: result as unknown as Json, options: null, agent: '', message: '' };
+    const receipt = await (
+      await this.#options.flow
+    ).submit({ type: MESH_TYPE, value, id, idempotencyKey: id, options: { user } });
+    return this.#store(task, finalRecords(task, { ...withoutContent(result), keptIn: receipt.id }));
+  }
+
+  async #loadResult({ keptIn, ...stored }: StoredOutcome): Promise<MeshDelegateResult> {
+    if (keptIn === undefined) return stored;
+    try {
+      return (await (await this.#options.flow).result(keptIn)) as MeshDelegateResult;
+    } catch (cause) {
+      if (!(cause instanceof SkeinError && ['not-found', 'cancelled'].includes(cause.code))) throw cause;
+      const problem = 'the task has run, and its result has expired or was erased: use a new idempotency key to run it again';
+      throw new SkeinError('conflict', problem, { cause });
+    }
+  }
+
   /** Stores the beginning of the task. Returns false if another request has done so first. */
   async #begin(task: Task, run: string, chosen: Omit<Assignment, 'session'>): Promise<boolean> {
-    const unused = { at: null, windowMs: 0, sectors: [], absent: [], quarantined: 0, unreachable: [] };
     const assignment = { ...chosen, session: (await this.#sessions()).own };
-    const { begin } = await this.#store(task, {
-      begin: { run, action: Delegate.type, digest: digestOf(task), ...unused, assignment },
-    });
+    const { begin } = await this.#store(task, beginRecords(run, digestOf(task), assignment));
     return begin!.run === run;
   }
 
@@ -186,13 +184,16 @@ export class Delegations {
     for (let isAbandoned = false; ;) {
       const { begin, result } = await this.#store(task, {});
       if (begin?.assignment === undefined || begin.digest !== digestOf(task)) {
-        throw new SkeinError('conflict', `the idempotency key ${task.key} belongs to another task`);
+        throw new SkeinError(
+          'conflict',
+          `the idempotency key${task.user === undefined ? ` ${task.key}` : ''} belongs to another task`,
+        );
       }
       const { id, member, node, session, deadline } = begin.assignment;
       const error = 'the process that had delegated the task ended before it stored the result';
       const unknown = { id, outcome: 'unknown', member, node, error, failures: [], durationMs: null } as const;
       // A new root ends the operations of a lost node with a result that has no members.
-      if (result !== undefined) return result.members[0]?.task ?? unknown;
+      if (result !== undefined) return this.#loadResult(result.members[0]?.task ?? unknown);
       if (isAbandoned) {
         await this.#store(task, finalRecords(task, unknown));
         continue;
@@ -216,22 +217,6 @@ export class Delegations {
   }
 }
 
-function operationId(key: string): string {
-  return TASK_PREFIX + key;
-}
-
 function digestOf({ text, choice }: Task): string {
   return sha256Hex(canonicalJson(JSON.parse(JSON.stringify([text, choice])) as Json));
-}
-
-function finalRecords({ key }: Task, task: MeshDelegateResult): TaskRecords {
-  const outcome = task.outcome === 'done' ? 'committed' : task.outcome === 'failed' ? 'failed' : 'unknown';
-  const none = { committed: 0, failed: 0, unknown: 0, inWindow: 0, uncertain: 0, aborted: 0, missed: 0, quarantined: 0 };
-  const decided = { decision: 'commit', at: null, reason: `delegated to ${task.member} in the gather ${task.id}` } as const;
-  const summary = { id: operationId(key), action: Delegate.type, ...decided, windowMs: 0, unreachable: [] };
-  const members = [{ name: task.member, node: task.node, outcome, task } as const];
-  return {
-    decision: { ...decided, timedOut: false },
-    result: { ...summary, counts: { ...none, invited: 1, prepared: 1, [outcome]: 1 }, members },
-  };
 }

@@ -44,7 +44,7 @@ export function callName(gather: string, agent: string, call: number): string {
 export function agentTarget(
   agent: Agent,
   flow: AgentCalls,
-  { type, data, choice, personTimeoutMs }: GatherRequest,
+  { type, data, choice, personTimeoutMs, user: asker }: GatherRequest,
   cleanups: Cleanups,
   durable?: DurableGather,
 ): GatherTarget {
@@ -54,13 +54,16 @@ export function agentTarget(
   const isNotice = isPerson && choice !== undefined && type === Broadcast.type;
   // If this process is killed, nobody cancels the question, so it has to expire by itself.
   const lifetimeMs = isNotice ? NOTICE_MS : isPerson ? personTimeoutMs : undefined;
-  const expiry = (): Pick<Input, 'options'> =>
-    lifetimeMs === undefined ? {} : { options: { to, attributes: { [DEADLINE_ATTRIBUTE]: Math.ceil(Date.now() + lifetimeMs) } } };
+  const sendOptions = (): Pick<Input, 'options'> => {
+    if (lifetimeMs === undefined && asker === undefined) return {};
+    const expiry = lifetimeMs !== undefined && { attributes: { [DEADLINE_ATTRIBUTE]: Math.ceil(Date.now() + lifetimeMs) } };
+    return { options: { to, ...expiry, ...(asker !== undefined && { user: asker }) } };
+  };
   let calls = 0;
   // Creates the id and the idempotency key of one call's message. Each call needs its own key. Otherwise a contract that takes
   // its idempotency key from a field of the data would merge all calls into one message.
   const identity = (): Omit<Input, 'type' | 'value'> => {
-    if (durable === undefined) return { id: newId(), idempotencyKey: `gather/${randomUUID()}`, ...expiry() };
+    if (durable === undefined) return { id: newId(), idempotencyKey: `gather/${randomUUID()}`, ...sendOptions() };
     const { agent: from, user, correlation } = durable;
     const call = calls++;
     const name = callName(durable.id, to, call);
@@ -76,6 +79,7 @@ export function agentTarget(
   return {
     name: to,
     idempotent: agent.isIdempotent,
+    isAgent: true,
     ...(isPerson && { isPerson }),
     async call(signal) {
       const sent = flow.submit({ type, value: data as Json, to, ...identity(), ...activeTrace() });

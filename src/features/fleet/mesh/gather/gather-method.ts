@@ -2,6 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { checkArgument, errorMessage, InvalidDataError } from '../../../../core/kernel/index.ts';
 import { aContract, type Contract, isViolation, jsonSchemaValidator, type Validator } from '../../../../core/protocol/index.ts';
+import { handlerUser } from '../../engine/execution/handler-user.ts';
 import { acceptPayload } from '../../engine/storage/payloads.ts';
 import { type GatherPlan, startGather } from '../../../mesh/gather/engine.ts';
 import type { Gather, GatherOptions, GatherRequest, GatherSource } from '../../../../platform/gather-types.ts';
@@ -41,12 +42,14 @@ export function gatherFrom(
 ): ChoosingGather {
   return (given: Contract | string, payload: unknown, options?: GatherOptions<never>, fields?: RequestFields): Gather<never> => {
     const contract = typeof given === 'string' ? undefined : given;
+    const user = handlerUser();
     const request = (): GatherRequest => {
       if (typeof given !== 'string') checkArgument('gather', 'contract', given, aContract);
       const type = contract?.type ?? (given as string);
       const data = acceptPayload(payload, type, contract);
       const resultHash = contract?.resultHash;
-      return { id: randomUUID(), type, data, trace: activeTrace(), ...(resultHash !== undefined && { resultHash }), ...fields };
+      const caller = { trace: activeTrace(), ...(user !== undefined && { user }) };
+      return { id: randomUUID(), type, data, ...caller, ...(resultHash !== undefined && { resultHash }), ...fields };
     };
     const accept = acceptorFor(contract) as (answer: unknown, member: string) => never;
     return startGather<never>({ request, source, accept, closed, recorded, onPeople }, options);

@@ -96,14 +96,13 @@ export class FleetGathers {
     const { id, type, data } = operation;
     const { agreeOn: field, ...options } = operation.options as HandlerGatherOptions;
     const closed = this.#closed.signal;
-    const isInterrupted = (): boolean => closed.aborted || (signal.aborted && !(signal.reason instanceof CancelledError));
     const agreeOn = (answer: unknown): unknown => (field === '.' ? answer : getField(answer, field!));
     const contract = gatheredContracts.get(`${operation.agent} ${type}`);
     const resultHash = contract?.resultHash;
     return startGather(
       {
         request: () => ({ id, type, data, trace: activeTrace(), ...(resultHash !== undefined && { resultHash }) }),
-        source: (request, ended) => this.#targets(request, false, ended, { ...operation, isInterrupted }),
+        source: (request, ended) => this.#targets(request, false, ended, this.#durable(operation, signal)),
         accept: acceptorFor(contract),
         closed,
         recorded: this.#recorded,
@@ -112,14 +111,16 @@ export class FleetGathers {
     );
   }
 
-  /** Runs a gather whose `choice` is one member, which is called only after `onChosen` has resolved. */
+  /** Runs a gather whose `choice` is one member, which is called only after `onChosen` has resolved. A handler's has `operation`. */
   runOne(
     request: GatherRequest,
     options: GatherOptions,
     onChosen: (target: GatherTarget) => Promise<void>,
+    operation?: HandlerOperation,
   ): Promise<GatherResult> {
+    const durable = operation && this.#durable(operation, options.signal!);
     const source = async (admitted: GatherRequest, ended: AbortSignal): Promise<GatherTargets> => {
-      const targets = await this.#targets(admitted, false, ended);
+      const targets = await this.#targets(admitted, false, ended, durable);
       ended.throwIfAborted();
       await onChosen(targets[0]!);
       return targets;
@@ -149,6 +150,14 @@ export class FleetGathers {
     this.#closed.abort(new ClosedError('the fleet is closed'));
     for (const session of this.#sessions.values()) session.close();
     return this.#cleanups.idle();
+  }
+
+  #durable(operation: HandlerOperation, signal: AbortSignal): DurableGather {
+    const closed = this.#closed.signal;
+    return {
+      ...operation,
+      isInterrupted: () => closed.aborted || (signal.aborted && !(signal.reason instanceof CancelledError)),
+    };
   }
 
   async #open(request: GatherRequest, isLocal: boolean): Promise<OpenedSession> {
