@@ -52,6 +52,7 @@ import type { Meter } from '../operations/meter.ts';
 import { offlineLink } from '../testing/offline.ts';
 import { deterministicHex, Operations, splitIntoParts } from '../operations/operations.ts';
 import { acceptPayload, staysInline, storePayload } from '../storage/payloads.ts';
+import { withHandlerUser } from './handler-user.ts';
 import { Closers } from './closers.ts';
 import {
   AGENT_SERVICES,
@@ -265,7 +266,9 @@ class HandlerRun implements SuspendedRun {
           : undefined,
     };
     const ctx = this.#context(data, state, runtime, services, cancelled?.signal);
-    const callHandler = (): unknown => this.#agent.handler(data as never, ctx as never);
+    const isRunning = (): boolean => this.#endedEnvironment !== this.#environment;
+    const callHandler = (): unknown =>
+      withHandlerUser(message.user, isRunning, () => this.#agent.handler(data as never, ctx as never));
     const prepare = agentServices(ctx).fleet?.prepareInput(ctx);
     const handler = prepare === undefined ? callHandler : (): unknown => prepare().then(callHandler);
     if (cancelled !== null) return this.#finish(await this.#execution.run(() => this.#compensate(handler, cancelled)));
@@ -439,6 +442,7 @@ class HandlerRun implements SuspendedRun {
       act: () => needsFleet('act', 'mesh'),
       cascade: () => needsFleet('cascade', 'mesh'),
       gather: () => needsFleet('gather', 'mesh'),
+      delegate: () => needsFleet('delegate', 'mesh'),
       recall: () => needsFleet('recall'),
       learn: () => needsFleet('learn'),
       revise: () => needsFleet('revise'),

@@ -14,7 +14,7 @@ import { asFinal } from '../failures.ts';
 import { observe, OperationPromise, usesOf } from '../execution/operation-promise.ts';
 
 const NAME_CHARS_MAX = 200;
-const CALL_METHODS: ReadonlySet<string> = new Set(['call', 'callAll', 'act', 'cascade', 'gather']);
+const CALL_METHODS: ReadonlySet<string> = new Set(['call', 'callAll', 'act', 'cascade', 'gather', 'delegate']);
 /** The methods of a context that a fleet wraps in async functions. */
 const WRAPPED_METHODS = [
   'call',
@@ -22,6 +22,7 @@ const WRAPPED_METHODS = [
   'act',
   'cascade',
   'gather',
+  'delegate',
   'callback',
   'recall',
   'revise',

@@ -410,7 +410,7 @@ export class HandlerRuns {
    */
   #paysForMembers({ key, record: { agent, allowance } }: Item): boolean {
     const isPaid = ({ record }: Item): boolean =>
-      record.agent === MESH_AGENT && !this.#workload.offers(agent, record.caller!.name!.replace('gather ', ''));
+      record.agent === MESH_AGENT && !this.#workload.offers(agent, record.caller!.name!.replace(/^(?:gather|delegate) /, ''));
     return allowance !== undefined && this.#workload.calls.openCallees(key).some(isPaid);
   }
 
