@@ -132,8 +132,9 @@ function earlierMessages(
   { key, user }: MessageHistory,
   call: TimelineEvent,
 ): EarlierMessages {
-  // Users may share a key, so the user's own messages with that key come first.
-  const filters = key === null ? (user === null ? [] : [{ user }]) : user === null ? [{ key }] : [{ key, user }, { key }];
+  // Users may share a key, so the user's own messages with that key come first. A chat may have had another key.
+  const filters =
+    key === null ? (user === null ? [] : [{ user }]) : user === null ? [{ key }] : [{ key, user }, { key }, { user }];
   const seen = new Set([call.message]);
   const notes = new Set<string>();
   async function* read(): AsyncGenerator<readonly TimelineEvent[]> {

@@ -171,7 +171,7 @@ function messageLabels(facts: Facts, id: string, { encrypted = [], users = {} }:
   const secrets = new Set(encrypted.map((name) => toText((getField(data, name) ?? null) as Json)));
   const mask = (text: string): string => (secrets.has(text) ? '[encrypted]' : text);
   return {
-    key: orderingKey === undefined ? null : mask(toText(JSON.parse(orderingKey) as Json)),
+    key: orderingKey === undefined ? null : mask(view?.thread?.name ?? toText(JSON.parse(orderingKey) as Json)),
     user: user === undefined ? null : Object.values(users).some((field) => encrypted.includes(field)) ? '[encrypted]' : user,
     ...pickMetadata(view),
     attributes: withoutEncrypted(view?.attributes ?? {}, encrypted) as MessageLabels['attributes'],
