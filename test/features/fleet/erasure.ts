@@ -65,19 +65,18 @@ export function withJournalText(dump) {
 }
 
 /** The files and compressed blocks below `home` that have the text. */
-export function filesWith(home, mark) {
-  const has = (bytes) => bytes.includes(mark) || bytes.includes(mark.toLowerCase());
-  const files = readdirSync(home, { recursive: true, withFileTypes: true }).filter((one) => one.isFile());
-  return files.flatMap(({ parentPath, name }) => {
+/** Yields each file as `[path, bytes]`, and the unpacked blocks of a store's archive. */
+export function* fileContents(home) {
+  for (const { parentPath, name } of readdirSync(home, { recursive: true, withFileTypes: true }).filter((one) => one.isFile())) {
     const path = join(parentPath, name);
     let bytes;
     try {
       bytes = readFileSync(path);
     } catch {
-      return []; // it was temporary
+      continue; // it was temporary
     }
-    if (has(bytes)) return [path];
-    if (name !== 'store.db') return [];
+    yield [path, bytes];
+    if (name !== 'store.db') continue;
     const copy = join(newHome(), 'copy');
     writeFileSync(copy, bytes);
     // A store that has a write-ahead log is consistent only with it. Opening any other store would create one.
@@ -87,18 +86,34 @@ export function filesWith(home, mark) {
     const hasBlocks = database.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'archive'").get() !== undefined;
     const blocks = hasBlocks ? database.prepare('SELECT data FROM archive').all() : [];
     database.close();
-    return blocks.some(({ data }) => has(unpacked(data))) ? [`${path} (archive)`] : [];
-  });
+    for (const { data } of blocks) yield [`${path} (archive)`, unpacked(data)];
+  }
+}
+
+export function filesWith(home, mark) {
+  const found = new Set();
+  for (const [path, bytes] of fileContents(home)) {
+    const hasMark = bytes.includes(mark) || bytes.includes(mark.toLowerCase());
+    if (hasMark && !found.has(path.replace(' (archive)', ''))) found.add(path);
+  }
+  return [...found];
+}
+
+/** Each value in Skein's tables, as `[table, content]`. */
+export async function tableContents(database) {
+  const tables = await database.query(
+    "SELECT schemaname AS schema, tablename AS name FROM pg_tables WHERE schemaname IN ('skein', 'skein_steps')",
+  );
+  const contents = [];
+  for (const { schema, name } of tables) {
+    const values = (await database.query(`SELECT * FROM ${schema}.${name}`)).flatMap((row) => Object.values(row));
+    for (const one of values) contents.push([name, unpacked(one instanceof Uint8Array ? one : JSON.stringify(one))]);
+  }
+  return contents;
 }
 
 export async function tablesWith(database, mark) {
-  const tables = await database.query("SELECT tablename AS name FROM pg_tables WHERE schemaname = 'skein'");
-  const found = [];
-  for (const { name } of tables) {
-    const values = (await database.query(`SELECT * FROM skein.${name}`)).flatMap((row) => Object.values(row));
-    if (values.some((one) => unpacked(one instanceof Uint8Array ? one : JSON.stringify(one)).includes(mark))) found.push(name);
-  }
-  return found;
+  return [...new Set((await tableContents(database)).flatMap(([name, content]) => (content.includes(mark) ? [name] : [])))];
 }
 
 export async function cli(place, ...args) {

@@ -1,14 +1,14 @@
 import { once } from 'node:events';
 import { expect, it } from 'vitest';
 import { agent, defineContract, Delegate, fleet, simulateFleet, Type } from '../../../src/entry/index.ts';
-import { filesWith } from './erasure.ts';
+import { fileContents } from './erasure.ts';
 import { joined } from './mesh/meshes.ts';
 import { embeddedPlace } from './places.ts';
 import { userScopeTests } from './user-scopes.ts';
 
 userScopeTests(async () => {
   const place = embeddedPlace();
-  return { ...place, find: (mark) => filesWith(place.home, mark) };
+  return { ...place, contents: () => fileContents(place.home) };
 });
 
 const Run = defineContract('run', Type.Object({ who: Type.String() }), { user: 'who' });

@@ -23,7 +23,7 @@ function library() {
   });
 }
 
-/** `newPlace` resolves with a place from `places.ts`. Its `elsewhere`, if any, has the options for another node. */
+/** `newPlace` resolves with a place from `places.ts`. It has `contents()`, and in a cluster the options of another node as `elsewhere`. */
 export function userScopeTests(newPlace) {
   it("refutations lower an author's trust for their user or collective alone, across a restart and until an erasure", async () => {
     const place = await newPlace();
@@ -92,7 +92,10 @@ export function userScopeTests(newPlace) {
     expect(await delegate(client, 'ada')).toEqual(first);
     expect(tasks).toEqual(['ada Quixobar', 'bo Quixobar']);
     expect((await app.forgetUser('ada')).unreached).toEqual([]);
-    expect(await place.find('Quixobar for ada')).toEqual([]);
+    const holders = async (text) =>
+      [...(await place.contents())].flatMap(([where, content]) => (content.includes(text) ? [where] : []));
+    expect(await holders('Quixobar for ada')).toEqual([]);
+    expect(await holders('Quixobar for bo')).not.toEqual([]);
     await expect(delegate(app, 'ada')).rejects.toMatchObject({ code: 'conflict' });
     await client.close?.();
   });
