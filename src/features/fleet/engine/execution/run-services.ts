@@ -62,14 +62,18 @@ export interface FlowServices {
   readonly hasEncrypted: boolean;
   readonly replayRules: ReplayRules;
   readonly transactionOwner: TransactionOwner;
-  /** Whether a budget covers the agent. */
+  /** Whether a budget covers the agent, or one of the message's callers. */
   readonly hasBudget: boolean;
+  /** Whether one of those budgets is in dollars. */
+  readonly hasDollarBudget: boolean;
   /** The amount of budget that a running step of this message has reserved. */
   readonly reservationOf: (messageId: string) => Promise<Reservation | null>;
   /** Whether this input, or a message that it has caused, is unfinished. */
   readonly hasOpenWork: (inputId: string) => Promise<boolean>;
   /** Whether the call with this id, inside a running step, has got its reservation. */
   readonly describeReservation: (id: string) => Promise<ReservationState>;
+  /** In a cluster: what the operation at this position has reserved, or null if the budgets have not admitted it. */
+  readonly readAdmission: (at: number) => Promise<{ readonly ceiling?: Spend } | null>;
   /** In a cluster: reads the reservations of all nodes afresh, and resolves with whether they fit into the budgets. */
   readonly confirmReservation: ((ceiling?: Spend) => Promise<boolean>) | undefined;
   /**
