@@ -20,7 +20,7 @@ async function setUp(newPlace, limits = {}) {
   const reached = new Set();
   const held = new Set();
   const undone = new Set();
-  const world = { pool: place.pool, reach: (text) => void reached.add(text), app: null, isHeld: false, members: [] };
+  const world = { pool: place.pool, reach: (text) => void reached.add(text), app: null, isHeld: false, costUsd: 0, members: [] };
 
   const probe = agent(
     'probe',
@@ -42,6 +42,7 @@ async function setUp(newPlace, limits = {}) {
       const secret = ctx.message.type === Wait.type ? await ctx.waitForSignal('go') : text;
       ctx.onAbort('undo', () => void undone.add(secret));
       await ctx.step('reach', () => world.reach(secret));
+      if (world.costUsd > 0) await ctx.step('pay', () => ctx.spend({ usd: world.costUsd }));
       if (world.isHeld) await ctx.step('hold', () => void held.add(secret)).then(() => ctx.waitForSignal('never'));
       ctx.learn(`remember ${secret}`);
       return (await ctx.recall({ text: 'remember', limit: 100 })).map((one) => one.text);
@@ -139,6 +140,22 @@ export function contextUserTests(newPlace) {
     expect(among(undone, 'ada')).toEqual(expect.arrayContaining(stopped));
     expect(among(undone, 'bo')).toEqual([]);
     for (const id of bo) expect((await app.describe(id)).state).toBe('waiting');
+  });
+
+  it("what an agent spends on a user's work counts against that user's budget at its caller", async () => {
+    const { app, world, send, namesWith } = await setUp(newPlace, { perKey: { budget: { usd: BUDGET_USD } } });
+    world.costUsd = BUDGET_USD;
+    for (const name of namesWith(({ onCancel }, method) => onCancel === 'stopped' || method === 'start')) {
+      const who = `rich${name.toLowerCase()}`;
+      await send(who, name);
+      await expect
+        .poll(async () => (await app.exportUser(who)).report.spending.usd, { ...POLLING, message: name })
+        .toBe(BUDGET_USD);
+      const id = await send(who, 'write');
+      const awaited = async () => (await app.describe(id)).waitsFor.map(({ kind }) => kind);
+      await expect.poll(awaited, { ...POLLING, message: name }).toContain('limit');
+    }
+    expect(await app.result(await send('bo', 'write'))).toBeNull();
   });
 
   it("no work starts once a user's budget is exhausted, while another user's goes on", async () => {

@@ -11,6 +11,7 @@ import { findInvalidReserve } from '../engine/core/limits/budgets.ts';
 import { MESH_AGENT, MESH_TYPE } from '../engine/core/plan.ts';
 import type { Agent, AgentContext } from '../engine/index.ts';
 import { agent, NonRetryableError } from '../engine/definition/agent.ts';
+import { runServices } from '../engine/execution/context-services.ts';
 import { acceptPayload } from '../engine/storage/payloads.ts';
 import { GATHER_RULES } from '../../mesh/gather/options.ts';
 import type { ExternalResult } from '../keys/external-result.ts';
@@ -44,6 +45,8 @@ export interface HandlerOperation extends Request {
   readonly id: string;
   readonly correlation: Id;
   readonly user: string | undefined;
+  /** The accounts from which the agents that it asks spend, besides their own. */
+  readonly payers: readonly string[] | undefined;
 }
 
 export interface HandlerMesh {
@@ -134,7 +137,7 @@ export function meshAgent(mesh: HandlerMesh | undefined, partition: number): Age
     const id = handlerOperationId({ ...request, partition }, workId === undefined ? call : WORK_KEY_PREFIX + call);
     // Drop the option `reserve`: it reserves budget for the calling handler, and is not an option of the operation.
     const { reserve: _, ...options } = request.options as Record<string, unknown>;
-    const operation = { ...request, kind, options, id, correlation, user };
+    const operation = { ...request, kind, options, id, correlation, user, payers: runServices(ctx)?.payers };
     ctx.onAbort(`abort ${kind}`, () => mesh.abort(operation));
     const result = await ctx.step(kind, ({ signal }) =>
       mesh.run(operation, signal).catch((error: unknown) => {

@@ -583,7 +583,8 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
       const receipt = digest === null ? id : makeReceipt(id, type, data as Json);
       if (!isFromFlowActor) out.answer(receipt); // the host gives a duplicate the same reply, with the id of the first message
       const inputKey = digest === null ? undefined : `${digest} ${receipt.split(' ')[1]}`;
-      return work.route(message, { from, only: to, resultId: isFromFlowActor ? undefined : id, inputKey, options }, context, out);
+      const resultId = isFromFlowActor ? undefined : id;
+      return work.route(message, { from, only: to, resultId, inputKey, payers: options?.payers, options }, context, out);
     }
 
     if (work.lines.has(retriedAgent)) {

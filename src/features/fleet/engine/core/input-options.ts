@@ -29,6 +29,8 @@ export interface InputOptions extends MessageMetadata {
   /** For a request of `ctx.gather`: the agent that asks (`from`), and the only agent that receives it (`to`). */
   readonly from?: string;
   readonly to?: string;
+  /** For such a request: the accounts of the asking handler. See `ItemRecord.payers`. */
+  readonly payers?: readonly string[];
   readonly origin?: Origin;
   readonly workId?: string;
 }

@@ -33,6 +33,8 @@ export interface AgentServices {
 
 export interface RunServices {
   readonly execution: Execution;
+  /** The accounts of the message's callers. */
+  readonly payers: readonly string[] | undefined;
   /** Set for a metered agent. */
   readonly meter: Meter | undefined;
   /** Set for a chat that runs in a host. `flush` stores what the run has written. */

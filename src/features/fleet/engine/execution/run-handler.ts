@@ -258,6 +258,7 @@ class HandlerRun implements SuspendedRun {
     const cancelled = isReplayOnly ? new AbortController() : null;
     const services: RunServices = {
       execution: this.#execution,
+      payers: this.#payload.payers,
       hasOpenWork: flow?.hasOpenWork,
       meter: this.#plan.isMetered === true ? this.#meter() : undefined,
       threads:

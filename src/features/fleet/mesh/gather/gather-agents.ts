@@ -64,7 +64,7 @@ export function agentTarget(
   // its idempotency key from a field of the data would merge all calls into one message.
   const identity = (): Omit<Input, 'type' | 'value'> => {
     if (durable === undefined) return { id: newId(), idempotencyKey: `gather/${randomUUID()}`, ...sendOptions() };
-    const { agent: from, user, correlation } = durable;
+    const { agent: from, user, correlation, payers } = durable;
     const call = calls++;
     const name = callName(durable.id, to, call);
     const key = operationKey(durable.id);
@@ -73,7 +73,7 @@ export function agentTarget(
       idempotencyKey: idempotencyKeyForName(name)!,
       causation: correlation,
       ...(key !== durable.id && { workId: deriveWorkId(key, to, call) }),
-      options: { name, from, to, ...(user && { user }) },
+      options: { name, from, to, ...(user && { user }), ...(payers && { payers }) },
     };
   };
   return {
