@@ -209,6 +209,7 @@ export type { EmitOptions } from './client/send-options.ts';
 export type { PostgresClient, PostgresPool } from './transactions/types.ts';
 export { failRunningStep, noteStepInput, reserveInStep, hasRefusedOperation, runningStep } from './operations/step-runner.ts';
 export { FOR_CALLER } from './streams/relayed-batch.ts';
+export { handlerUser } from './execution/handler-user.ts';
 export { Withdrawal } from './streams/publisher.ts';
 export type {
   ActCounts,
@@ -217,9 +218,12 @@ export type {
   CascadeOptions,
   CascadePhase,
   CascadeResult,
+  HandlerDelegateOptions,
   HandlerGatherOptions,
+  MemberFailure,
   MemberOutcome,
   MemberSelector,
+  MeshDelegateResult,
 } from './definition/mesh-types.ts';
 export { inspectFunction, isInspectorAvailable } from './inspector.ts';
 export type { StartedOperation } from './execution/execution-types.ts';
