@@ -1,4 +1,5 @@
 // The HTTP API on loopback, before live fleets in this process. Every response is checked against its route's schema.
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import type { FleetDefinition, OpenFleetOptions } from '../../../src/features/fleet/index.ts';
@@ -90,4 +91,11 @@ export async function startApi({ fleets = [], open, cwd = newHome(), home = join
       expect(errors).toEqual([]);
     },
   };
+}
+
+/** The options with which a fleet that has encrypted fields opens. */
+export function withKey() {
+  const path = join(newHome(), 'key');
+  writeFileSync(path, 'ab'.repeat(32));
+  return { security: { keySource: `file:${path}` } };
 }

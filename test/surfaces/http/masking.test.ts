@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/fleet.ts';
 import { shop, visit } from '../../features/fleet/erasure.ts';
-import { startApi } from './fixture.ts';
+import { startApi, withKey } from './fixture.ts';
 import { take } from './shop.ts';
 
 const schema = Type.Object({ amount: Type.Integer(), card: Type.String() });
@@ -19,7 +19,7 @@ test('no route gives an encrypted field to a viewer', async () => {
   });
   const policy =
     '@approval("large") forbid (principal, action == Action::"shop.intent.pay.v1", resource) when { context.input.amount > 50 };';
-  const api = await startApi({ fleets: [fleet({ name: 'shop', agents: [pay], policy })] });
+  const api = await startApi({ fleets: [fleet({ name: 'shop', agents: [pay], policy })], open: withKey() });
   onTestFinished(() => api.close());
   for (const amount of [0, 100]) await api.fleets[0].send(Pay, { amount, card: CARD });
   await api.fleets[0].call(Pay, { amount: 1, card: CARD }, { id: 'paid', attributes: { n: 1 } });

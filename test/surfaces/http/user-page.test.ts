@@ -7,7 +7,7 @@ import { hasCluster, useCluster } from '../../cluster/cluster.ts';
 import { SDKS } from '../../features/llm/sdks.ts';
 import { command } from '../../features/memory/commands.ts';
 import { chatDesk, Order, Recall } from './chat-desk.ts';
-import { startApi } from './fixture.ts';
+import { startApi, withKey } from './fixture.ts';
 
 const query = (fields) => new URLSearchParams(fields).toString();
 /** A request to the model and a shown prompt, in one form. */
@@ -21,8 +21,8 @@ const shown = ({ messages }) =>
     .slice(0, -1)
     .map(({ role, parts }) => `${role}: ${parts.map((one) => one.text ?? JSON.stringify(one.value)).join('')}`);
 
-async function embedded(definition) {
-  const api = await startApi({ fleets: [definition] });
+async function embedded(definition, open) {
+  const api = await startApi({ fleets: [definition], open });
   return { api, apps: api.fleets };
 }
 
@@ -238,6 +238,7 @@ describe('the page of an end user in an embedded fleet', { timeout: 120_000 }, (
     });
     const { api, apps } = await embedded(
       fleet({ name: 'bank', agents: [agent('pay', { offers: [Pay] }, ({ card }) => ({ card }))] }),
+      withKey(),
     );
     onTestFinished(() => api.close());
     await apps[0].call(Pay, { who: 'ada', card: 'secret-4242' });

@@ -5,7 +5,7 @@
  */
 import { existsSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { InvalidOptionError } from '../../../core/kernel/index.ts';
+import { InvalidOptionError, SkeinError } from '../../../core/kernel/index.ts';
 import { StoreError } from '../../../core/ports/store.ts';
 import { createStateDirectory } from '../../../runtime/embedded/state-directory.ts';
 import { loadDataKey, encryptDirectory, hasPlainText } from '../../../runtime/embedded/store/encryption.ts';
@@ -213,17 +213,19 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
 }
 
 /**
- * With a `keySource`, turns on encryption at rest for the fleet's directory. Without one, warns if fields that the contracts mark
+ * With a `keySource`, turns on encryption at rest for the fleet's directory. Without one, throws if fields that the contracts mark
  * as `encrypted` would be stored as plain text.
  */
 function setUpEncryption(definition: FleetDefinition, home: string, keySource: string | undefined): void {
   const { name } = definition;
   const directory = partitionDirectory(home, name, 0);
-  const warn = (text: string): void => process.emitWarning(`the fleet ${name} ${text}`, 'SkeinWarning');
   if (keySource === undefined) {
     const fields = encryptedFields(definition).join(', ');
     if (loadDataKey(directory) === null && fields !== '') {
-      warn(`stores ${fields} unencrypted: pass security.keySource, or set SKEIN_ENCRYPTION_KEY for skein up`);
+      throw new SkeinError(
+        'key-missing',
+        `the fleet ${name} has encrypted fields (${fields}), and no key was given: pass security.keySource to open, or set SKEIN_ENCRYPTION_KEY for skein up. Create a key with: openssl rand -base64 32`,
+      );
     }
     return;
   }

@@ -2,6 +2,7 @@ import { cpSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } fro
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { agent, defineContract, fleet, Type } from '../../../../src/entry/fleet.ts';
 import { partitionDirectory } from '../../../../src/features/fleet/names.ts';
 import { cli, erasureTests, expectVerified, filesWith, shop, Tell, visit } from '../erasure.ts';
 import { embeddedPlace } from '../places.ts';
@@ -103,6 +104,32 @@ describe('in an embedded fleet', () => {
     expect(await app.call(Tell, { who: 'ann', text: '', how: 'recall' })).toContain('note Quixobar');
     expect((await app.exportUser('ann')).states).toMatchObject([{ value: { length: 2 } }]);
     await expectVerified(place);
+    expect(place.holders('Quixobar')).toEqual([]);
+  });
+
+  it('a fleet with an encrypted field does not open without a key, and opens its earlier data with one', async () => {
+    const place = newPlace();
+    const bank = (options) => {
+      const Pay = defineContract('pay', Type.Object({ card: Type.String() }), options);
+      const pay = agent('pay', { inputs: [Pay] }, ({ card }, ctx) => ctx.waitForSignal('go').then(() => card));
+      return { Pay, definition: fleet({ name: 'bank', agents: [pay] }) };
+    };
+    const before = bank({});
+    const plain = await place.open(before.definition);
+    await plain.send(before.Pay, { card: 'Quixobar' }, { id: 'first' });
+    await plain.close();
+
+    const { definition } = bank({ encrypted: ['card'] });
+    await expect(place.open(definition)).rejects.toMatchObject({
+      code: 'key-missing',
+      message: expect.stringContaining('(card)'),
+    });
+
+    const key = join(newHome(), 'key');
+    writeFileSync(key, 'ab'.repeat(32));
+    const app = await place.open(definition, { security: { keySource: `file:${key}` } });
+    await app.signal('first', 'go');
+    expect(await app.result('first')).toBe('Quixobar');
     expect(place.holders('Quixobar')).toEqual([]);
   });
 

@@ -5,19 +5,24 @@
  * The field `do` says what the parent requests: to send an input, await a result, measure or close. The field `is` says what the
  * child reports back.
  */
-import { readdirSync } from 'node:fs';
+import { randomBytes } from 'node:crypto';
+import { existsSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
 import { sum } from '../../../../core/kernel/collections.ts';
 import type {
   FleetDefinition,
   FleetEvent,
   FleetServices,
+  OpenFleetOptions,
   RunningFleet,
   SimulatedInput,
 } from '../../../../features/fleet/index.ts';
+import { encryptedFields } from '../../../../features/fleet/cluster/security/fields.ts';
 import { isPlainObject, errorMessage } from '../../../../core/kernel/index.ts';
 import type { Outcome } from '../../../../platform/index.ts';
 import { refuse } from '../../../../platform/problem.ts';
 import { followProxyVariables } from '../../../../platform/proxy.ts';
+import { writeAtomicSync } from '../../../../runtime/embedded/atomic-file.ts';
 import { loadFleet } from '../load.ts';
 import { sampleInputs } from '../sample-inputs.ts';
 import type { FromFleet, Reading, SoakTarget, ToFleet } from './messages.ts';
@@ -50,11 +55,23 @@ async function start({ file, input, home }: SoakTarget): Promise<Outcome<string>
   if (!samples.ok) return samples;
   try {
     // Disable topics, so that the test cannot reach a real message broker.
-    serve(await definition.open({ home, onEvent, topics: false }), definition, samples.value);
+    serve(
+      await definition.open({ home, onEvent, topics: false, ...temporarySecurity(definition, home) }),
+      definition,
+      samples.value,
+    );
     return { ok: true, value: definition.name };
   } catch (error) {
     return refuse({ kind: 'refused', what: `the fleet ${definition.name} did not start: ${errorMessage(error)}`, next: '' });
   }
+}
+
+/** A fleet with encrypted fields needs a key. Its data is temporary, so the test uses a key of its own, which is deleted with it. */
+function temporarySecurity(definition: FleetDefinition, home: string): Pick<OpenFleetOptions, 'security'> {
+  if (encryptedFields(definition).length === 0) return {};
+  const path = join(home, 'soak.key');
+  if (!existsSync(path)) writeAtomicSync(path, randomBytes(32).toString('base64'), { mode: 0o600 });
+  return { security: { keySource: `file:${path}` } };
 }
 
 function serve(fleet: RunningFleet, definition: FleetDefinition, samples: readonly SimulatedInput[]): void {
