@@ -6,7 +6,6 @@ import type { Message, Part, Task } from '@a2a-js/sdk';
 import type { Client } from '@a2a-js/sdk/client';
 import { findInexactNumber, parseExactJson } from '../../../core/kernel/exact-json.ts';
 import { checkOptions, getField, is, isPlainObject, errorMessage, sha256Hex } from '../../../core/kernel/index.ts';
-import { warnOnce } from '../engine/execution/replay-check.ts';
 import { NonRetryableError } from '../engine/definition/agent.ts';
 import type { AgentContext } from '../engine/index.ts';
 import {
@@ -59,7 +58,8 @@ type Sent = Content | { readonly taskId: string };
  * A handler that sends each message to an A2A agent and waits for its task. The task's id is stored, so that a restart follows the
  * same task, and the task is cancelled when the attempt is aborted. Needs the package `@a2a-js/sdk`.
  *
- * @param url - The agent's base URL, or the URL of its agent card if that ends in `.json`.
+ * @param url - The agent's base URL, or the URL of its agent card if that ends in `.json`. With `headers`, a message becomes a
+ *   dead letter if the card names an endpoint on another origin.
  * @throws InvalidOptionError if the URL or an option is invalid.
  * @example
  * const research = agent('research', { offers: [Question], timeoutMs: 600_000 }, a2a('http://localhost:4000'));
@@ -71,9 +71,9 @@ export function a2a<T = unknown>(url: string | URL, options: A2aOptions<T> = {})
   const hasHeaders = typeof options.headers === 'function' || Object.keys(options.headers ?? {}).length > 0;
   const checkOrigin = ({ origin }: URL): void => {
     if (!hasHeaders || origin === base.origin) return;
-    const remedy =
-      'if you do not trust it, remove "headers" and revoke their credentials; otherwise pass the URL of a card on that origin';
-    warnOnce(base, `a2a() sends its headers to another origin, ${origin}, which the card of ${label} names: ${remedy}`);
+    throw new NonRetryableError(
+      `the card of ${label} names another origin, ${origin}, and "headers" go only to ${base.origin}: if you trust that origin, pass the URL of a card there to a2a()`,
+    );
   };
   return external(async (data, ctx) => {
     const sdk = await loadSdk();
@@ -261,9 +261,9 @@ function interpretAnswer(label: string, { data, text, files = [] }: Content, ctx
 
   const losesFiles = files.some((file) => data !== undefined || !('text' in file));
   if (losesFiles && expectsAnswer(ctx)) {
-    const problem = `${label} sent files that the contract of its answer does not take: declare "files", a list of { filename, mediaType, url?, raw?, text? }`;
-    if (isEmpty) throw new NonRetryableError(problem);
-    warnOnce(ctx.runtime, problem);
+    throw new NonRetryableError(
+      `${label} sent files that the contract of its answer does not take: declare "files", a list of { filename, mediaType, url?, raw?, text? }`,
+    );
   }
   if (data === undefined && accepted === undefined && expected !== null) refuseInexact(text);
   return accepted ?? candidates[0];

@@ -5,7 +5,7 @@ import { AgentCard, Message, Task, TaskArtifactUpdateEvent, TaskStatusUpdateEven
 import { AgentEvent, DefaultRequestHandler, InMemoryTaskStore } from '@a2a-js/sdk/server';
 import { jsonRpcHandler, restHandler, UserBuilder } from '@a2a-js/sdk/server/express';
 import express from 'express';
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { defineContract } from '../../../../src/entry/fleet.ts';
 import { a2a, http } from '../../../../src/features/fleet/external/index.ts';
@@ -87,25 +87,26 @@ it.each([
 });
 
 it.each([
-  ['warns once of headers for another origin', true, { authorization: 'Bearer secret' }, 1],
-  ['warns once of computed headers for another origin', true, () => ({ authorization: 'Bearer secret' }), 1],
-  ['does not warn without headers', true, {}, 0],
-  ["does not warn on the card's origin", false, { authorization: 'Bearer secret' }, 0],
-])('a2a() %s', { timeout: 60_000 }, async (_, isSplit, headers, count) => {
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  onTestFinished(() => warn.mockRestore());
+  ['refuses to send headers to another origin', true, { authorization: 'Bearer secret' }, []],
+  ['refuses to send computed headers to another origin', true, () => ({ authorization: 'Bearer secret' }), []],
+  ['follows a card to another origin without headers', true, {}, [undefined]],
+  ["sends headers to the card's origin", false, { authorization: 'Bearer secret' }, ['Bearer secret']],
+])('a2a() %s', { timeout: 60_000 }, async (_, isSplit, headers, expected) => {
+  const received = [];
   const serve = async (request, response) => {
     const supportedInterfaces = [{ url: `${endpoint}/rpc`, protocolBinding: 'JSONRPC', protocolVersion: '1.0' }];
     if (request.method === 'GET') return response.end(JSON.stringify({ name: 'test', version: '1', supportedInterfaces }));
+    received.push(request.headers.authorization);
     const { id } = JSON.parse(await readText(request));
     const message = { messageId: 'm', role: 'ROLE_AGENT', parts: [{ text: 'a' }] };
     return response.end(JSON.stringify({ jsonrpc: '2.0', id, result: { message } }));
   };
   const endpoint = await listen(serve);
   const app = await serving(a2a(isSplit ? await listen(serve) : endpoint, { headers }));
-  for (const text of ['a', 'b']) await app.call(Ask, { text });
-  expect(warn.mock.calls.filter(([text]) => text.includes(`another origin, ${endpoint},`))).toHaveLength(count);
-  expect(JSON.stringify(warn.mock.calls)).not.toContain('secret');
+  const outcome = await app.call(Ask, { text: 'a' }).then(JSON.stringify, String);
+  expect(received).toEqual(expected);
+  expect(outcome).toContain(expected.length === 0 ? `another origin, ${endpoint},` : '"text":"a"');
+  expect(JSON.stringify(await app.deadLetters())).not.toContain('secret');
 });
 
 describe.each(['JSONRPC', 'HTTP+JSON'])("a2a() with the SDK's server over %s", { timeout: 60_000 }, (protocolBinding) => {
@@ -195,16 +196,11 @@ describe.each(['JSONRPC', 'HTTP+JSON'])("a2a() with the SDK's server over %s", {
     expect(await app.call(Draw, {})).toEqual(result);
   });
 
-  it('warns if the remote agent returns files and the result contract has no "files" field', async () => {
-    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-    onTestFinished(() => warn.mockRestore());
-    const app = await serving(await answering([{ text: 'done' }, ...FILES]));
-    expect(await app.call(Ask, { text: '' })).toEqual({ text: 'done' });
-    expect(warn).toHaveBeenCalledWith(expect.stringContaining('declare "files"'), 'SkeinWarning');
-  });
-
-  it('fails if the remote agent returns only files and the result contract has no "files" field', async () => {
-    const app = await serving(await answering(FILES));
+  it.each([
+    ['text and files', [{ text: 'done' }, ...FILES]],
+    ['only files', FILES],
+  ])('fails if the remote agent returns %s and the result contract has no "files" field', async (_, parts) => {
+    const app = await serving(await answering(parts));
     await expect(app.call(Ask, { text: '' })).rejects.toThrow('declare "files"');
   });
 
