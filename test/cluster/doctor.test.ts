@@ -248,7 +248,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein doctor', () => {
       const shop = fleet({ name: 'shop', agents: [agent('clerk', { inputs, placement }, () => {})] });
       const cluster = await servers.create({ partitions, leaseMs: 60_000 });
       const addNode = async (region) => {
-        await cluster.open(shop, { labels: { region } });
+        await cluster.open(shop, { labels: { region }, regionStores: { eu: 'main' } });
         return (await doctor(cluster, ['--store', cluster.store])).warnings.scaling;
       };
       expect(await addNode('eu')).toBeUndefined();

@@ -64,7 +64,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the partitions of a flee
         onOutput: ({ message }) => ticks.push(message.data.n),
       });
     const us = await cluster.open(definition('us'), { labels: { region: 'us' } });
-    await cluster.open(definition('eu'), { labels: { region: 'eu' } });
+    await cluster.open(definition('eu'), { labels: { region: 'eu' }, regionStores: { eu: 'main' } });
     await cluster.balanced(2);
     const started = Date.now();
     const results = await Promise.all(range(12).map((n) => us.call(Job, { key: `k${n}` })));

@@ -275,9 +275,21 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a region with its own da
     await (await open({ eu })).close();
 
     const second = await create();
+    await (await second.cluster.open(clinic(), { labels: EU, regionStores: { eu: 'main' } })).close();
     await (await second.cluster.open(clinic(), { labels: EU })).close();
-    expect(second.cluster.events.map(({ detail }) => detail).join()).toContain('the region eu has no database of its own');
     await expect(second.cluster.open(clinic(), second.inEu)).rejects.toThrow('has stored its data in the main database');
+  });
+
+  it('is refused as the first node of a region without its URL, and leaves the choice open', async () => {
+    const { cluster, inEu } = await create();
+    await expect(cluster.open(clinic(), { labels: EU })).rejects.toThrow('this is the first node of the region eu');
+    const node = await cluster.open(clinic(), inEu);
+    await node.call(Case, { key: 'a', text: 'first' });
+    await node.close();
+    const unplaced = fleet({ name: 'clinic', agents: [agent('idle', { offers: [Echo] }, () => null)] });
+    const other = await create();
+    await (await other.cluster.open(unplaced, { labels: EU })).close();
+    expect(await (await connect(other.cluster.store)).query('SELECT 1 FROM skein.cluster_region')).toEqual([]);
   });
 
   it('lets only the lease holder open a partition, and then refuses commits from the previous holder', async () => {

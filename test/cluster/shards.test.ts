@@ -76,7 +76,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, shards', { timeout: 300_
         { name: 'swat' },
       ],
     });
-    const eu = await cluster.open(ops('paris'), { labels: { region: 'eu' } });
+    const eu = await cluster.open(ops('paris'), { labels: { region: 'eu' }, regionStores: { eu: 'main' } });
     await cluster.balanced(2);
     expect(await us.call(Fix, { region: 'eu', mode: 'eu', user: 'ada' })).toBe('eu paris paris');
     expect(await us.call(Fix, { region: 'eu', mode: 'fail' })).toMatch(/^standby/);
@@ -118,7 +118,10 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, shards', { timeout: 300_
     const [cluster, collector] = [await servers.create({ leaseMs: 60_000, partitions: 2 }), await startCollector()];
     const file = cluster.write('fleet.mjs', SOURCE);
     const { Fix } = await import(file);
-    const node = await cluster.up(file, { args: ['--label', 'region=eu'], env: { OTEL_EXPORTER_OTLP_ENDPOINT: collector.url } });
+    const node = await cluster.up(file, {
+      args: ['--label', 'region=eu', '--region-store', 'eu=main'],
+      env: { OTEL_EXPORTER_OTLP_ENDPOINT: collector.url },
+    });
     await cluster.balanced(1);
     const client = await connectFleet({ store: cluster.store, nats: cluster.nats });
     const ids = [];
@@ -198,12 +201,12 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, shards', { timeout: 300_
     const cluster = await servers.create({ partitions: 2 });
     const file = cluster.write('fleet.mjs', SOURCE);
     const { ops, Fix } = await import(file);
-    const doomed = await cluster.up(file, { args: ['--label', 'region=eu'] });
+    const doomed = await cluster.up(file, { args: ['--label', 'region=eu', '--region-store', 'eu=main'] });
     const client = await connectFleet({ store: cluster.store, nats: cluster.nats });
     const { id } = await client.send(Fix, { mode: 'hang' });
     await until(() => doomed.output.includes('hanging'));
     await doomed.kill('SIGKILL');
-    const heir = await cluster.open(ops('heir'), { labels: { region: 'eu' } });
+    const heir = await cluster.open(ops('heir'), { labels: { region: 'eu' }, regionStores: { eu: 'main' } });
     expect(await heir.result(id)).toBe('eu doomed heir');
     expect((await heir.status()).budget.used.usd).toBeGreaterThanOrEqual(1);
   });

@@ -94,7 +94,10 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein up --store', { tim
     const [caller, queueing, subscriber] = await Promise.all([connect(), connect({ queueWhenDown: true }), connect()]);
     await queueing.status();
     await cluster.open(old);
-    await cluster.open(fleet({ name: 'shop', agents: [bill, vault] }), { labels: { region: 'eu' } });
+    await cluster.open(fleet({ name: 'shop', agents: [bill, vault] }), {
+      labels: { region: 'eu' },
+      regionStores: { eu: 'main' },
+    });
 
     expect(await caller.call(Lookup, { n: 1 })).toBe(2);
     expect(await queueing.result((await queueing.send(Lookup, { n: 2 })).id)).toBe(4);

@@ -16,7 +16,7 @@ partitions: null
 leaseSeconds: null
 # The time that running handlers get after SIGTERM. The pod's grace period is 15 seconds longer.
 drainSeconds: 25
-# Skein's labels for placement, such as `region: eu`. For a region with a database, add SKEIN_REGION_STORES to the Secret.
+# Skein's labels for placement, such as `region: eu`. If agents are placed in that region, add SKEIN_REGION_STORES to the Secret.
 labels: {}
 # Of /healthz, /readyz, /metrics and the HTTP API.
 port: 9464

@@ -515,7 +515,7 @@ export const CLUSTER: Flags = {
     type: 'string',
     multiple: true,
     value: 'REGION=URL',
-    help: "PostgreSQL database of a region's partitions",
+    help: "PostgreSQL database of a region's partitions, or main",
     default: 'SKEIN_REGION_STORES',
   },
 };

@@ -15,7 +15,8 @@ export interface ClusterOptions {
   readonly store?: string;
   /**
    * The PostgreSQL URL of each region's database, by region name. Agents with `placement: { region }` store their data there. A
-   * node needs only the URL of its own region, which its `labels` name. Default: all data is in `store`.
+   * node needs only the URL of its own region, which its `labels` name. A region's first node must have it, or `'main'` in
+   * its place to keep the region's data in `store`.
    */
   readonly regionStores?: Readonly<Record<string, string>>;
   /** The NATS servers over which nodes reach each other. A single node needs none. */
@@ -96,6 +97,14 @@ export const CLUSTER_RULES: OptionRules<ClusterOptions> = {
   partitions: is.integer(1, 256),
   security: is.object,
 };
+
+/** Stands in `regionStores` for the URL of a region that has no database of its own. */
+export const MAIN_DATABASE = 'main';
+
+/** The URLs of the regions that have a database of their own. */
+export function ownDatabaseUrls(urls: RegionUrls | undefined): Map<string, string> {
+  return new Map(Object.entries(urls ?? {}).filter(([, url]) => url !== MAIN_DATABASE));
+}
 
 /** Validates `regionStores`. The error does not quote the value, because a misplaced URL may contain a password. */
 export function checkRegionUrls(urls: unknown): void {

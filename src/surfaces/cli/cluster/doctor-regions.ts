@@ -4,6 +4,7 @@
  */
 import { type CheckClusterOptions, describeErasureWait } from '../../../features/fleet/cluster/checks.ts';
 import { openDatabase } from '../../../features/fleet/cluster/client.ts';
+import { ownDatabaseUrls } from '../../../features/fleet/cluster/options.ts';
 import { checkRegion, describeMissingUrl, readRegions, type Region } from '../../../features/fleet/cluster/regions/registry.ts';
 import { storedFleets } from '../../../features/fleet/cluster/settings.ts';
 import type { FleetSettings } from '../../../features/fleet/cluster/types.ts';
@@ -14,7 +15,7 @@ import { examineDatabase } from './doctor-database.ts';
 type FleetRegion = readonly [fleet: FleetSettings, region: Region];
 
 export async function examineRegions(options: CheckClusterOptions): Promise<Finding[]> {
-  const urls = new Map(Object.entries(options.regionStores ?? {}));
+  const urls = ownDatabaseUrls(options.regionStores);
   const fleetRegions = await listFleetRegions(options).catch(errorMessage);
   if (typeof fleetRegions === 'string') return [{ about: 'regions', state: 'missing', what: fleetRegions, next: '' }];
   const findings: Finding[] = [];

@@ -10,7 +10,7 @@ import type { FleetDefinition } from '../../types.ts';
 import { checkDatabase } from '../admission.ts';
 import { openDatabase } from '../client.ts';
 import { READ_MS } from '../control/shared-budgets.ts';
-import { checkRegionUrls, type ClusterOptions } from '../options.ts';
+import { checkRegionUrls, type ClusterOptions, MAIN_DATABASE, ownDatabaseUrls } from '../options.ts';
 import { Leases } from '../roster.ts';
 import type { ClusterNode, LeasedHost, NodePlugin } from '../types.ts';
 import { checkProgress, progressCopier } from './progress.ts';
@@ -42,7 +42,7 @@ export async function startRegions(
   checkRegionUrls(regionStores);
   const { database: main, fleet } = node;
   const nodeRegion = node.labels['region'];
-  const configuredRegions = Object.keys(regionStores);
+  const configuredRegions = [...ownDatabaseUrls(regionStores).keys()];
   const agentRegions = agents.map(({ plan }) => plan.placement?.['region']);
   const warn = (detail: string): void => node.report('warn', detail);
   const stores = new RegionStores(main, fleet, regionStores, (url) => openDatabase(url, security, { onConnectionLimit: warn }));
@@ -66,13 +66,22 @@ export async function startRegions(
     if (database !== null) await checkDatabase(database, warn);
     for (const name of configuredRegions) await registerRegion(main, fleet, name, await stores.connect(name));
     if (nodeRegion === undefined) return regions;
-    const region = await registerRegion(main, fleet, nodeRegion, database);
-    if (database === null) {
-      if (agentRegions.includes(nodeRegion)) {
-        node.report('warn', `the region ${nodeRegion} has no database of its own, so its data is in PostgreSQL at ${main.name}`);
-      }
-      return regions;
+
+    // The choice of a database is permanent, so a forgotten URL must not make it.
+    const isChosen =
+      Object.hasOwn(regionStores, nodeRegion) || (await readRegions(main, fleet.name)).some(({ name }) => name === nodeRegion);
+    if (!isChosen) {
+      if (agentRegions.includes(nodeRegion)) throw noDatabaseError(nodeRegion);
+      // The label stores nothing yet, unless the fleet has partitions there for agents that this node lacks.
+      const place = (host: LeasedHost): LeasedHost => {
+        if (host.labels?.['region'] === nodeRegion) throw noDatabaseError(nodeRegion);
+        return host;
+      };
+      return { ...regions, place };
     }
+
+    const region = await registerRegion(main, fleet, nodeRegion, database);
+    if (database === null) return regions;
     await migrateHistory(database);
     const stopCopying = copyProgress(node, nodeRegion, database);
     return {
@@ -85,6 +94,12 @@ export async function startRegions(
     await stores.close();
     throw error;
   }
+}
+
+function noDatabaseError(region: string): InvalidOptionError {
+  return new InvalidOptionError(
+    `this is the first node of the region ${region}, and it has no URL for the region's database: pass --region-store ${region}=URL, or ${region}=${MAIN_DATABASE} to keep the region's data in the main database for good. In a program, pass regionStores`,
+  );
 }
 
 /** Wraps a partition (`host`) so that it opens its store in the region's database. Its lease stays in the main database. */

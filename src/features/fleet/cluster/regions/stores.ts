@@ -4,7 +4,7 @@
  */
 import { InvalidOptionError, errorMessage } from '../../../../core/kernel/index.ts';
 import type { Database, FleetStores, UnreachedRegion } from '../../../../runtime/postgres/index.ts';
-import type { RegionUrls } from '../options.ts';
+import { ownDatabaseUrls, type RegionUrls } from '../options.ts';
 import type { FleetSettings } from '../types.ts';
 import { checkRegion, describeMissingUrl, readRegions, type Region } from './registry.ts';
 
@@ -16,7 +16,7 @@ export class RegionStores {
   readonly #opened = new Map<string, Promise<Database>>();
 
   constructor(main: Database, fleet: FleetSettings, urls: RegionUrls | undefined, open: (url: string) => Promise<Database>) {
-    this.#urls = new Map(Object.entries(urls ?? {}));
+    this.#urls = ownDatabaseUrls(urls);
     this.#main = main;
     this.#fleet = fleet;
     this.#open = open;
