@@ -37,9 +37,14 @@ export function memoryAddress(options: MemoryOptions): string {
   return hostAddress(options.realm ?? MEMORY_REALM, memoryHostName(options));
 }
 
+/** The name of an agent's private scope. */
+export function privateScope(agent: string): string {
+  return `agent/${agent.slice(agent.indexOf('/') + 1)}`;
+}
+
 /** Whether a scope is the private scope of a different agent. */
 export function isOtherAgentsScope(agent: string, scope: string): boolean {
-  return scope.startsWith('agent/') && baseScopeName(scope) !== `agent/${agent.slice(agent.indexOf('/') + 1)}`;
+  return scope.startsWith('agent/') && baseScopeName(scope) !== privateScope(agent);
 }
 
 export function hostIdFromAddress(address: string): string {

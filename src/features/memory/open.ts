@@ -312,7 +312,9 @@ async function startSync(
   // this, because they do not trust each other: any holder of the realm's key could pose as an instance and receive this agent's
   // private scope.
   if (host.register !== null && options.brief !== true && group?.protocol !== 'pbft') {
-    streams.onClose(await followInstances(client, host.register, records, options));
+    // A group's members on other machines may be other people with the same login name, which is the default agent.
+    const sharesPrivateScope = group === null || options.nats === undefined || options.agent !== undefined;
+    streams.onClose(await followInstances(client, host.register, records, options, sharesPrivateScope));
   }
 }
 

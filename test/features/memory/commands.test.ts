@@ -46,7 +46,7 @@ describe('skein memory', () => {
     expect(recalled.text).toContain('no memory matches "weather"');
     const id = /[0-9a-f]{16}\.[0-9a-z]+/.exec(recalled.text)![0];
 
-    expect((await a('sync', there)).text).toMatch(/1 in, [1-9] out .*1 conflict/);
+    expect((await a('sync', there, '--pair')).text).toMatch(/1 in, [1-9] out .*1 conflict/);
     const shown = (await a('conflicts')).text;
     expect(shown).toMatch(/◆ node version is .*\n[^]*22: the build needs node 22\n.*60 % confidence/);
     const [, conflict = ''] = /resolve ([0-9a-f]{8})/.exec(shown)!;

@@ -22,7 +22,8 @@ async function using(options, use) {
 
 function sync(a, b) {
   const [near, far] = duplexPair();
-  const end = (line, options, role) => syncOverStream({ readable: line, writable: line }, options, sharing(options), role);
+  const end = (line, options, role) =>
+    syncOverStream({ readable: line, writable: line }, options, sharing(options), role, { pair: true });
   return Promise.all([end(near, a, 'asks'), end(far, b, 'serves')]);
 }
 

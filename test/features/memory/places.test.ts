@@ -7,7 +7,7 @@ import { memory } from '../../../src/core/contracts/index.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { transferredBytes, filesContaining, syncReplicas as meetOver } from './meet.ts';
 
-const syncReplicas = (a: string, b: string) => meetOver({ home: a }, { home: b }, [['agent/ann'], []]);
+const syncReplicas = (a: string, b: string) => meetOver({ home: a, agent: ann }, { home: b, agent: ann }, [['agent/ann'], []]);
 
 const ann = 'agent:memory/ann';
 

@@ -95,7 +95,7 @@ describe('a relay between two replicas that never connect directly', () => {
     await learned(opened, 'plankton is nobody else’s matter');
     await opened.close();
     for (const plan of [laptop, desktop]) {
-      await syncReplicas(plan, server, [sharing(plan), sharing(server)]);
+      await syncReplicas(plan, server, [sharing(plan), sharing(server)], { pair: false });
     }
     opened = await openMemory(desktop);
     expect((await opened.recall({ text: 'anemone', scopes: [scope] })).found).toHaveLength(1);

@@ -28,7 +28,9 @@ async function sync(a, b, { asks = {}, serves = {}, up = unchanged, down = uncha
     Object.assign(new Transform({ transform: (chunk, _, done) => done(null, edit(chunk, seen.push(chunk) - 1)) }), { seen });
   const [there, back] = [wire(up), wire(down)];
   const side = ({ options }, readable, writable, role, hooks) =>
-    syncOverStream({ readable, writable }, options, sharing(options), role, hooks).catch((error) => error.message);
+    syncOverStream({ readable, writable }, options, sharing(options), role, { pair: true, ...hooks }).catch(
+      (error) => error.message,
+    );
   const [asked, served] = await Promise.all([side(a, back, there, 'asks', asks), side(b, there, back, 'serves', serves)]);
   return { asked, served, revealed: back.seen.join('') };
 }
@@ -88,7 +90,7 @@ describe('a sync over a stream', { timeout: 120_000 }, () => {
     onTestFinished(() => void server.close());
     await once(server, 'listening');
     const side = ({ options }, socket, role, hooks) =>
-      syncOverStream({ readable: socket, writable: socket }, options, sharing(options), role, hooks).catch(
+      syncOverStream({ readable: socket, writable: socket }, options, sharing(options), role, { pair: true, ...hooks }).catch(
         (error) => error.message,
       );
     const serve = async (peer, hooks) => {
@@ -109,7 +111,7 @@ describe('a sync over a stream', { timeout: 120_000 }, () => {
     trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors: [{ onStart() {}, onEnd, forceFlush: async () => {} }] }));
     onTestFinished(() => trace.disable());
     const run = (card) =>
-      skein(['memory', 'sync', b.options.home, '--home', a.options.home, '--trust', card], { tty: 'none' }).done;
+      skein(['memory', 'sync', b.options.home, '--home', a.options.home, '--trust', card, '--pair'], { tty: 'none' }).done;
     expect((await run('nonsense')).code).toBe(2);
     expect((await run(a.card)).code).toBe(4);
     expect(spans['sync memory'].status.message).toContain('matches no trusted card');

@@ -2,8 +2,12 @@
 import { duplexPair, Transform } from 'node:stream';
 import { sharing, syncOverStream } from '../../../src/entry/index.ts';
 
-/** `cutAfter`: the connection breaks once the asking side has received this many bytes. */
-export async function syncPair(asks, serves, { hooks = {}, offers = sharing, cutAfter = Infinity } = {}) {
+/** Replicas of one agent pair, unless `pair` is false. `cutAfter`: the connection breaks once the asking side has received this many bytes. */
+export async function syncPair(
+  asks,
+  serves,
+  { hooks = {}, offers = sharing, cutAfter = Infinity, pair = asks.agent === serves.agent } = {},
+) {
   const [near, far] = duplexPair();
   let passed = 0;
   const readable = new Transform({
@@ -14,8 +18,11 @@ export async function syncPair(asks, serves, { hooks = {}, offers = sharing, cut
       far.destroy();
     },
   });
-  const serving = syncOverStream({ readable: far, writable: far }, serves, offers(serves), 'serves');
-  const asking = syncOverStream({ readable: near.pipe(readable), writable: near }, asks, offers(asks), 'asks', hooks);
+  const serving = syncOverStream({ readable: far, writable: far }, serves, offers(serves), 'serves', { pair });
+  const asking = syncOverStream({ readable: near.pipe(readable), writable: near }, asks, offers(asks), 'asks', {
+    pair,
+    ...hooks,
+  });
   // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it
   const [result] = await Promise.all([asking, serving]).finally(() => Promise.allSettled([asking, serving]));
   return result;

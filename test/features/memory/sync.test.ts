@@ -110,7 +110,7 @@ it.for(['none', 'machine'])('memories sync while programs have them open, with p
   const [a, b] = [await open(here), await open(there)];
   const id = await a.learn({ text: 'anemonefish' });
   await b.learn({ text: 'barracuda' });
-  expect(await cli(here.home, 'sync', there.home)).toMatchObject({ code: 0, scopes: [{ outcome: 'merged' }] });
+  expect(await cli(here.home, 'sync', there.home, '--pair')).toMatchObject({ code: 0, scopes: [{ outcome: 'merged' }] });
   expect((await b.recall({ text: 'anemonefish' })).found).toHaveLength(1);
   await b.erase(id);
   expect(await cli(there.home, 'sync', here.home)).toMatchObject({ code: 0 });
@@ -130,7 +130,7 @@ it('skein memory sync finds the memory in .skein, and creates one only in a clon
     temporaryDirectory('clone'),
   ];
   await using({ home: join(project, '.skein') }, (memory) => memory.learn({ text: 'of the project' }));
-  expect(await cli(here.home, 'sync', project)).toMatchObject({ code: 0, scopes: [{ received: 1 }] });
+  expect(await cli(here.home, 'sync', project, '--pair')).toMatchObject({ code: 0, scopes: [{ received: 1 }] });
   expect(readdirSync(project)).toEqual(['.skein']);
   expect(await cli(here.home, 'sync', empty)).toMatchObject({ code: 0, created: empty });
   mkdirSync(join(clone, 'src'));
@@ -139,6 +139,49 @@ it('skein memory sync finds the memory in .skein, and creates one only in a clon
   mkdirSync(join(clone, '.git'));
   expect(await cli(here.home, 'sync', clone)).toMatchObject({ code: 0, created: join(clone, '.skein') });
   expect(existsSync(join(clone, '.skein', 'memory'))).toBe(true);
+});
+
+it('two people with one login name share no private memory until they pair', async ({ annotate }) => {
+  await annotate(WHY);
+  const [ada, bo] = [replicaOptions(), replicaOptions()];
+  await using(ada, (memory) => memory.learn({ text: 'anemonefish' }));
+  await using(bo, (memory) => memory.learn({ text: 'barracuda' }));
+  const inVain = await cli(ada.home, 'sync', bo.home);
+  expect(inVain.code).not.toBe(0);
+  expect(inVain.what).toContain('not paired');
+
+  await using(ada, (memory) => memory.learn({ text: 'cuttlefish', scope: 'universal' }));
+  expect(await cli(ada.home, 'sync', bo.home)).toMatchObject({ code: 0, paired: false, scopes: [{ scope: 'universal' }] });
+  // One side alone cannot pair, whether it asks or serves.
+  for (const [asks, serves] of [
+    [ada, bo],
+    [bo, ada],
+  ]) {
+    expect(await syncPair(asks, serves, { pair: false, hooks: { pair: true } })).toMatchObject({ paired: false });
+  }
+  expect(filesHolding(bo.home, 'anemonefish')).toEqual([]);
+  expect(filesHolding(ada.home, 'barracuda')).toEqual([]);
+
+  expect(await cli(ada.home, 'sync', bo.home, '--pair')).toMatchObject({ code: 0, paired: true });
+  await using(ada, (memory) => memory.learn({ text: 'dugong' }));
+  expect(await cli(bo.home, 'sync', ada.home)).toMatchObject({ code: 0, paired: true });
+  const all = await using(bo, (memory) => memory.recall({ text: 'anemonefish dugong' }));
+  expect(all.found).toHaveLength(2);
+});
+
+it('a peer with the host name of a paired replica is refused, and other agents cannot pair', async ({ annotate }) => {
+  await annotate(WHY);
+  const [laptop, server, stranger] = [replicaOptions(), replicaOptions({ host: 'app' }), replicaOptions({ host: 'app' })];
+  await using(laptop, (memory) => memory.learn({ text: 'anemonefish' }));
+  await syncPair(laptop, server);
+  await expect(syncPair(laptop, stranger, { pair: false })).rejects.toThrow('but another key');
+  expect(filesHolding(stranger.home, 'anemonefish')).toEqual([]);
+  const other = replicaOptions({ agent: 'agent:memory/somebody-else' });
+  await expect(syncPair(laptop, other, { pair: true })).rejects.toThrow('only replicas of one agent can pair');
+});
+
+it('redis requires an agent, because a login name does not identify its owner', async () => {
+  await expect(openMemory(replicaOptions({ redis: 'redis://127.0.0.1:1' }))).rejects.toThrow('"redis" requires "agent"');
 });
 
 it("another agent's private scope is never synced, even if the peer requests it", async ({ annotate }) => {

@@ -13,7 +13,7 @@ import { eachRecord, getRecord } from '../../../core/ports/record-source.ts';
 import { fellowReaders, SCOPE_TABLE } from '../core/sharing/access.ts';
 import type { Memory } from '../client/client.ts';
 import { MemoryRefused } from '../errors.ts';
-import { hostIdFromAddress } from '../names.ts';
+import { hostIdFromAddress, privateScope } from '../names.ts';
 import type { MemoryOptions } from '../options.ts';
 
 const PREFIX = 'memory/instance/';
@@ -41,9 +41,10 @@ export async function followInstances(
   register: Register,
   records: RecordSource,
   { home, config, nats }: MemoryOptions,
+  sharesPrivateScope: boolean,
 ): Promise<() => void> {
   const { address, keys } = memory.identity;
-  const scopes = [`agent/${memory.agent.slice(memory.agent.indexOf('/') + 1)}`, 'universal'];
+  const scopes = [privateScope(memory.agent), 'universal'];
   const own = {
     agent: createHash('sha256').update(memory.agent).digest('hex'),
     address,
@@ -72,7 +73,7 @@ export async function followInstances(
   const addReplica = async (other: Announcement): Promise<void> => {
     if (nats === undefined && !existsSync(join(home, 'hosts', hostIdFromAddress(other.address)))) return; // that host's directory was deleted
     const isInstance = other.agent === own.agent;
-    for (const scope of isInstance ? scopes : ['universal']) {
+    for (const scope of isInstance && sharesPrivateScope ? scopes : ['universal']) {
       const authors = [other.key, ...(other.authors[scopes.indexOf(scope)] ?? [])];
       const added = isInstance ? memory.letHold(scope, other, { authors }) : memory.addFederatedReplica(other, authors);
       await added.catch((error: unknown) => {

@@ -3,8 +3,8 @@
  * it holds its key, and lists the scopes that it offers. From then on the stream acts as a message bus between the two hosts, and
  * `Transfer` drives the sync.
  *
- * Only the peer's key is proved: the agent name in its greeting is taken on trust. Each operation that it sends still carries its
- * author's signature.
+ * Only the peer's key is proved, so the agent name in its greeting gives it no private scope. Each operation that it sends carries
+ * its author's signature.
  */
 import { createHash } from 'node:crypto';
 import { readFileSync, realpathSync, statSync } from 'node:fs';
@@ -20,10 +20,11 @@ import type { Memory } from '../client/client.ts';
 import type { PeerState } from '../core/index.ts';
 import { MemoryRefused } from '../errors.ts';
 import { memoryIdentity, shareSecret } from '../keys.ts';
-import { operatingAgent } from '../names.ts';
+import { operatingAgent, privateScope } from '../names.ts';
 import { openMemory } from '../open.ts';
 import { checkedMemoryOptions, type MemoryOptions } from '../options.ts';
-import { agreedScopes, type SyncPeer, type Offered, type Sharing } from './sharing.ts';
+import { isPaired, refuseBorrowedAddress } from './pairing.ts';
+import { agreedScopes, readScopeSettings, type SyncPeer, type Offered, type Sharing } from './sharing.ts';
 import type { StreamAuth } from './stream-auth.ts';
 import type { Route } from './stream-bus.ts';
 import { connectPeer, type Endpoint, findServed, type SyncedMemory } from './stream-endpoint.ts';
@@ -51,7 +52,7 @@ const aStream = is.rule('{ readable, writable } with Node streams', (value) => {
   return typeof readable?.on === 'function' && typeof writable?.write === 'function';
 });
 
-interface Greeting extends SyncPeer, TraceContext {
+interface Greeting extends Omit<SyncPeer, 'isPaired'>, TraceContext {
   readonly protocol: string;
   readonly secret: string;
   /** A fingerprint that distinguishes a state directory from its copies. */
@@ -78,6 +79,8 @@ export interface StreamSync {
   readonly key: string;
   /** Always true: a peer that does not prove that it holds `key` is refused. */
   readonly authenticated: boolean;
+  /** Whether each side has paired with the other. Otherwise, their agent's private scope is not synced unless both name it. */
+  readonly paired: boolean;
   /** The outcome for each scope. The serving side lists only the scopes that it refused. */
   readonly results: readonly memorySync.Synced[];
   /** Bytes sent over the stream. */
@@ -95,6 +98,11 @@ export interface SyncHooks {
    * only the replicas and federation members that this memory knows.
    */
   readonly trust?: readonly string[] | 'any';
+  /**
+   * Declares that the peer is another replica of this memory's agent, so that they sync its private scope. Set it on both sides.
+   * They remember each other's keys, so later syncs do not need it. Default: false.
+   */
+  readonly pair?: boolean;
   /** Called for each scope, and up to ten times a second while data is moving. */
   readonly onProgress?: (progress: SyncProgress) => void;
   /** Called on the asking side after the transfer. It may resolve conflicts, and returns true to sync those resolutions too. */
@@ -128,9 +136,14 @@ export async function syncOverStream(
   checkArgument('syncOverStream', 'role', role, is.oneOf('asks', 'serves'));
   if (typeof hooks !== 'function') {
     checkArgument('syncOverStream', 'hooks', hooks, is.object);
-    checkOptions<SyncHooks>('syncOverStream', hooks, { onProgress: is.function, onSynced: is.function, trust: aTrust });
+    checkOptions<SyncHooks>('syncOverStream', hooks, {
+      onProgress: is.function,
+      onSynced: is.function,
+      trust: aTrust,
+      pair: is.boolean,
+    });
   }
-  const { onProgress, onSynced, trust }: SyncHooks = typeof hooks === 'function' ? {} : hooks;
+  const { onProgress, onSynced, trust, pair = false }: SyncHooks = typeof hooks === 'function' ? {} : hooks;
   // Three lines of JSON precede the frames: the greeting, the signature and the offered scopes.
   const channel = new FramedStream(stream, 3);
   const [{ StreamAuth }, { SyncTrace }, { trustedPeers }] = await Promise.all([
@@ -160,7 +173,12 @@ export async function syncOverStream(
       ephemeral: auth.ephemeral,
       ...trace.context,
     };
-    const { other, route, mine, theirs } = await handshake(channel, auth, own, secret, scopes);
+    const stored = readScopeSettings(checked);
+    const offer = (to: Greeting): Offered => offerScopes(scopes, { ...to, isPaired: isPaired(stored, own, to, pair) }, pair);
+    const { other, route, mine, theirs } = await handshake(channel, auth, own, secret, offer);
+    const agreed = agreedScopes({ ...mine, agent: own.agent }, { ...theirs, agent: other.agent });
+    refuseBorrowedAddress(stored, other, agreed);
+    const paired = mine.isUnpaired !== true && theirs.isUnpaired !== true;
     const peer = { peer: other.address, agent: other.agent, key: other.key, authenticated: true };
     trace.join(other);
     trace.set(peer);
@@ -177,7 +195,6 @@ export async function syncOverStream(
     }
     const { memory } = endpoint;
     const before = await memory.peers();
-    const agreed = agreedScopes({ ...mine, agent: own.agent }, { ...theirs, agent: other.agent });
     const refused = await addPeerAsReplica(memory, other, agreed, theirs);
     const accepted = agreed.filter((each) => !refused.some(({ scope }) => scope === each));
     await transfer.start(endpoint, accepted.length);
@@ -204,7 +221,7 @@ export async function syncOverStream(
     const failed = results.filter(({ detail }) => detail !== '').length;
     trace.set({ scopes: agreed.length });
     if (failed > 0) trace.fail(new Error(`${failed} of ${agreed.length} scopes were refused or still differ`));
-    return { ...peer, results, sentBytes: channel.sent, receivedBytes: channel.received };
+    return { ...peer, paired, results, sentBytes: channel.sent, receivedBytes: channel.received };
   } catch (error) {
     trace.fail(error);
     if (transfer === null) channel.startFrames(); // discards whatever a rejected peer still sends
@@ -227,7 +244,7 @@ async function handshake(
   auth: StreamAuth,
   own: Greeting,
   secret: string,
-  scopes: readonly string[] | Sharing,
+  offer: (peer: Greeting) => Offered,
 ): Promise<Handshake> {
   const timer = setTimeout(
     () => channel.abort(new TimeoutError(`the peer did not respond within ${HANDSHAKE_MS / 1000} s`)),
@@ -242,7 +259,7 @@ async function handshake(
     }
     const exchange = await auth.authenticate(channel, own, greeting);
     const other = isAlias ? { ...greeting, address: peerAlias(greeting) } : greeting;
-    const mine: Offered = typeof scopes === 'function' ? scopes(other) : { scopes, only: false, isList: true };
+    const mine = offer(other);
     // The greeting may have withheld the secret until the peer was authenticated.
     const theirs = (await exchange({ ...mine, secret })) as (Offered & Pick<Greeting, 'secret'>) | null;
     if (!Array.isArray(theirs?.scopes) || !theirs.scopes.every((each) => typeof each === 'string')) {
@@ -257,6 +274,15 @@ async function handshake(
   } finally {
     clearTimeout(timer);
   }
+}
+
+function offerScopes(scopes: readonly string[] | Sharing, peer: SyncPeer, isPairing: boolean): Offered {
+  const offered: Offered = typeof scopes === 'function' ? scopes(peer) : { scopes, only: false, isList: true };
+  if (!peer.isPaired) return { ...offered, isUnpaired: true };
+  if (!isPairing || offered.only) return offered;
+
+  // The private scope stores the pairing, so it is synced even if it has no memories yet.
+  return { ...offered, scopes: [...new Set([...offered.scopes, privateScope(peer.agent)])] };
 }
 
 function checkedGreeting(value: unknown): Greeting {
@@ -307,7 +333,7 @@ function directoryFingerprint(home: string): string {
  */
 async function addPeerAsReplica(
   memory: SyncedMemory,
-  other: SyncPeer,
+  other: Greeting,
   scopes: readonly string[],
   theirs: Offered,
 ): Promise<readonly memorySync.Synced[]> {

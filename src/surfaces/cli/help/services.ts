@@ -186,6 +186,12 @@ export const MEMORY_AND_FLOWS: Commands = {
         help: 'sync, serve: accept only the peer with this card, or `any`',
         default: 'known peers on a network socket, else any',
       },
+      pair: {
+        type: 'boolean',
+        subcommands: ['sync', 'serve'],
+        excludes: { flags: ['scope'], because: 'pairing syncs the private scope' },
+        help: 'sync, serve: the peer is your own replica, so sync your private scope with it from now on',
+      },
       'on-conflict': {
         type: 'string',
         value: 'CMD',

@@ -23,7 +23,10 @@ export async function serve(options: MemoryOptions, flags: Parsed): Promise<Exit
     });
   }
   const shared = withNamedScope(sharing(options), flags.text('scope'));
-  await syncOverStream({ readable: process.stdin, writable: process.stdout }, options, shared, 'serves', readTrust(flags));
+  await syncOverStream({ readable: process.stdin, writable: process.stdout }, options, shared, 'serves', {
+    ...readTrust(flags),
+    pair: flags.on('pair'),
+  });
   return 0;
 }
 

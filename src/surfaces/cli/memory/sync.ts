@@ -10,6 +10,7 @@ import { type Duplex, duplexPair } from 'node:stream';
 import { plural } from '../../../core/kernel/plural.ts';
 import {
   type MemoryOptions,
+  personAgent,
   sharing,
   type Sharing,
   type StreamSync,
@@ -80,7 +81,9 @@ export async function sync(
     return resolvedCount > before;
   };
   const progress = syncProgressDisplay(surface);
-  const hooks = { onSynced, onProgress: progress.show, ...readTrust(flags) };
+  // A replica that this command creates belongs to the same person.
+  const pair = flags.on('pair') || created !== null;
+  const hooks = { onSynced, onProgress: progress.show, pair, ...readTrust(flags) };
   let result: StreamSync;
   try {
     if (localPeer !== null) {
@@ -88,7 +91,7 @@ export async function sync(
       const offered = withNamedScope(sharing(other), scope);
       const [near, far] = duplexPair();
       const asStreams = (stream: Duplex) => ({ readable: stream, writable: stream });
-      const serving = syncOverStream(asStreams(far), other, offered, 'serves');
+      const serving = syncOverStream(asStreams(far), other, offered, 'serves', { pair });
       const asking = syncOverStream(asStreams(near), options, requestedSharing, 'asks', hooks);
       // The side that fails first reports the cause, and both must have closed before the command ends.
       // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it
@@ -114,7 +117,14 @@ export async function sync(
     });
   }
   progress.end();
-  const { results, peer, agent, key, authenticated, sentBytes, receivedBytes } = result;
+  const { results, peer, agent, key, authenticated, paired, sentBytes, receivedBytes } = result;
+  const couldPair = !paired && agent === personAgent();
+  const pairing = `if both are yours, pair them once: pass --pair to this command${localPeer === null ? ' and to skein memory serve' : ''}`;
+  const isInVain = results.length === 0 && (scope === null || scope === 'agent');
+  if (couldPair && (flags.on('pair') || isInVain)) {
+    const what = 'private memories were not synced, because the replicas are not paired';
+    throw new ProblemError({ kind: 'refused', what, next: pairing });
+  }
   if (results.length === 0 && scope !== null) {
     throw new ProblemError({
       kind: 'usage',
@@ -131,6 +141,7 @@ export async function sync(
       peer,
       key,
       authenticated,
+      paired,
       sentBytes,
       receivedBytes,
       scopes: results,
@@ -155,6 +166,7 @@ export async function sync(
       ...(results.length > 0
         ? []
         : [`the replicas have no scope in common; to send a copy: skein memory share ID --with ${clean(agent)}`]),
+      ...(couldPair && scope === null ? [`private memories stay on each side; ${pairing}`] : []),
       ...(results.some((each) => each.conflicts > 0) ? ['to list the conflicts: skein memory conflicts'] : []),
     ],
   );
