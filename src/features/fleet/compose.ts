@@ -135,7 +135,6 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
       idleStateMs: parts.idleStateMs,
       // Every agent may emit `Learn`, the message behind `ctx.learn`, without declaring it.
       systemOutputs: [Learn],
-      holdsOutputs: parts.sinks.length > 0,
       sinks: parts.sinks.map((sink) => connectorName(name, 'sink', sink)),
       // The fleet's own policy applies in addition to the active one.
       ...(policy === undefined ? {} : { restriction: policy }),

@@ -8,6 +8,7 @@ import { guarded } from '../engine/definition/description.ts';
 import type { Drained, DrainOptions, Flow, FlowOptions } from '../engine/index.ts';
 import { type HostInternals, openEngine } from '../engine/open.ts';
 import { CursorActor, FlagActor, PositionActor } from '../core/index.ts';
+import { ON_OUTPUT, OutputCallback } from './output-callback.ts';
 import { LocalOutputLog } from './output-log.ts';
 import { ScheduleIndex } from '../schedules/schedule-index.ts';
 import type { ComposedFleet, FleetEvent } from '../types.ts';
@@ -42,7 +43,10 @@ export class FleetHost {
     onEvent: ((event: FleetEvent) => void) | undefined,
   ): Promise<Flow> {
     const report = guarded(`onEvent of fleet ${this.#fleet}`, onEvent);
-    this.log.holdFor(internals.sinks, options.keepOutputs);
+    const hasOutputLog = (internals.partition?.number ?? 0) === 0;
+    const callback = hasOutputLog && options.onOutput ? new OutputCallback(this.#fleet, this.log, options.onOutput) : null;
+    const holders = callback === null ? internals.sinks : [...internals.sinks, ON_OUTPUT];
+    this.log.holdFor(holders, options.keepOutputs);
     const flow = await openEngine(
       {
         ...options,
@@ -59,7 +63,7 @@ export class FleetHost {
             correlation: message.correlation,
             ...pickTraceContext(message),
           });
-          return options.onOutput?.(output);
+          callback?.offer(output);
         },
         onApproval(request) {
           report?.({ kind: 'approval', request });
@@ -73,7 +77,9 @@ export class FleetHost {
       {
         ...internals,
         onEvent,
+        holdsOutputs: holders.length > 0,
         onOpened: this.#client.resolve,
+        beforeClose: async () => callback?.stop(),
         onCommitted: (writes, loaded) => {
           this.schedules.onCommitted(writes, loaded);
           internals.onCommitted?.(writes, loaded);
@@ -82,6 +88,13 @@ export class FleetHost {
       },
     );
     this.#flow.resolve(flow);
+
+    // The cursor of a removed `onOutput` would keep outputs forever. If deleting it fails, the next start does so.
+    if (hasOutputLog && callback === null) this.log.unsubscribe(ON_OUTPUT).catch(() => {});
+    await callback?.start(flow).catch(async (error: unknown) => {
+      await flow.close();
+      throw error;
+    });
     return flow;
   }
 

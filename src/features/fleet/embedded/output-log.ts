@@ -5,6 +5,7 @@ import type { Flow } from '../engine/index.ts';
 import { type CursorMove, MoveCursor, NO_CURSOR } from '../core/index.ts';
 import type { LoggedOutput, OutputLog, SubscribeOptions } from '../subscriptions.ts';
 import { askCursor } from '../ask.ts';
+import { ON_OUTPUT } from './output-callback.ts';
 
 const WAIT_MS = 1_000;
 /** Outputs are released in steps of this share of `keepOutputs`, because each release is a commit. */
@@ -67,6 +68,9 @@ export class LocalOutputLog implements OutputLog {
   }
 
   async unsubscribe(name: string): Promise<boolean> {
+    if (this.#sinks.has(name) && name === ON_OUTPUT) {
+      throw new InvalidOptionError(`unsubscribe: ${name} is the fleet's "onOutput": remove that from fleet() instead`);
+    }
     if (this.#sinks.has(name)) {
       throw new InvalidOptionError(`unsubscribe: ${name} is a sink of the fleet: first remove it from "sinks" in fleet()`);
     }

@@ -87,10 +87,10 @@ export interface SharedFlowOptions extends Pick<HostOptions, 'rules' | 'onAlert'
    */
   readonly errors?: readonly ErrorClass[];
   /**
-   * Called for each output once it is durable, in order. A call that threw, or was missed because of a restart, is not repeated:
-   * use `outputs()` to read what you missed. Errors of the callback become process warnings.
+   * Called for each output once it is durable, in order and at least once. A returned promise is awaited. A call that throws is
+   * retried while later outputs wait, and one that a crash has interrupted is repeated.
    */
-  readonly onOutput?: (output: FlowOutput) => void;
+  readonly onOutput?: (output: FlowOutput) => unknown;
   /** Called once for each message that a policy holds for approval. */
   readonly onApproval?: (request: ApprovalRequest) => void;
 }
@@ -153,8 +153,9 @@ export interface Flow<O extends Contract = Contract, Types extends string = stri
   ): Promise<R>;
   /**
    * Sends a signal to the handlers of an input and of the messages that it caused. One `waitForSignal` receives it, now or later.
-   * Resolves once it is durable, with false if none of those messages is open. A repeated idempotency `key` is ignored, with a
-   * process warning if the signal differs.
+   * Resolves once it is durable, with false if none of those messages is open. A repeated idempotency `key` is ignored.
+   *
+   * @throws SkeinError with the code `idempotency-conflict` if a different signal has its key.
    */
   signal<T, I = never>(id: string, signal: Contract<T, unknown, I>, data: NoInfer<T | I>, key?: string): Promise<boolean>;
   /** The same for a signal that has only a name. `data` is any value that a step can return; default: true. */

@@ -36,6 +36,8 @@ export interface HostInternals extends Partial<Pick<HostOptions, 'rooms' | 'comm
   readonly restriction?: ApprovalOptions['restriction'];
   /** Called once the flow is open. */
   readonly onOpened?: (client: FlowClient) => void;
+  /** Awaited for up to two seconds before the host closes, once no more handlers start. */
+  readonly beforeClose?: () => Promise<void>;
 }
 
 /** Opens the flow of an embedded fleet, or of one partition of a cluster. */
@@ -132,16 +134,24 @@ export async function openEngine(options: FlowOptions, internals: FlowInternals 
 
   opening.resolve(host);
   internals.onOpened?.(engine.client);
-  return createFlowHandle(name, host, engine, approvals.pending, home);
+  return createFlowHandle(name, host, engine, approvals.pending, home, internals);
 }
 
-function createFlowHandle(name: string, host: OpenHost, engine: FlowEngine, approvals: Flow['approvals'], home: string): Flow {
+function createFlowHandle(
+  name: string,
+  host: OpenHost,
+  engine: FlowEngine,
+  approvals: Flow['approvals'],
+  home: string,
+  { beforeClose }: HostInternals,
+): Flow {
   const { client } = engine;
   let closed: Promise<void> | null = null;
 
   const close = (): Promise<void> =>
     (closed ??= (async (): Promise<void> => {
       await finishesWithin(STOP_MS, client.stop()).catch(() => {});
+      if (beforeClose !== undefined) await finishesWithin(STOP_MS, beforeClose()).catch(() => {});
       try {
         await host.close();
       } finally {

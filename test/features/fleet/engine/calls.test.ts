@@ -189,7 +189,7 @@ it('copies values when they are handed over, and survives an onOutput that throw
   await Promise.all([0.5, 1.25, 2].map((n) => flow.send(Outer, Object.assign(row, { n }))));
   await flow.settled();
   expect((await flow.outputs()).map(({ message }) => message.data)).toEqual([{ n: 0.5 }, { n: 1.75 }, { n: 3.75 }]);
-  expect(warned.mock.calls.filter(([text]) => text === 'onOutput of flow test threw: broken')).toHaveLength(3);
+  expect(warned.mock.calls.filter(([text]) => /^onOutput of fleet test failed .*: broken$/.test(text))).toHaveLength(1);
   warned.mockRestore();
 });
 
