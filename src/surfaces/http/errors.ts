@@ -57,7 +57,7 @@ const STATUS_OF_CODE: ReadonlyMap<string, number> = new Map(
     404: ['not-found'],
     410: ['outputs-expired'],
     413: ['payload-too-large'],
-    422: ['invalid-data'],
+    422: ['invalid-data', 'idempotency-conflict'],
     500: ['storage', 'corrupt', 'blob-missing', 'blob-damaged', 'failed'],
     501: ['unsupported'],
     503: ['closed', 'no-route'],

@@ -6,7 +6,7 @@
  * A turn is open until it has completed, failed or been cancelled.
  */
 import { randomUUID } from 'node:crypto';
-import { is, type Json, type OptionRule, sha256Hex } from '../../../core/kernel/index.ts';
+import { getField, is, type Json, type OptionRule, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { CHAT_USER_PERSON } from '../../fleet/engine/core/approvals.ts';
 import { userKey } from '../../../core/protocol/user-key.ts';
@@ -132,7 +132,9 @@ export class Conversation {
     if (this.fleet.signal === undefined) {
       throw new TypeError('a tool that runs in the browser needs a fleet with the method signal');
     }
-    await this.fleet.signal(turnId, signal, result, signal);
+    await this.fleet.signal(turnId, signal, result, signal).catch((error: unknown) => {
+      if (getField(error, 'code') !== 'idempotency-conflict') throw error;
+    });
   }
 
   async stop(): Promise<boolean> {
