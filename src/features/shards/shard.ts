@@ -288,7 +288,7 @@ export class OpenShard implements Shard {
     if (this.#parts.outcomes.isReleased(answer.id)) return this.#submitRequest(request, `after ${answer.id}`);
     if (answer.checksum !== undefined && answer.checksum !== requestChecksum(request)) {
       const why = `request ${answer.id} has its idempotency key, but a different capability, entity or input`;
-      process.emitWarning(`a request for ${request.need_type} gets the answer to another: ${why}`, 'SkeinWarning');
+      return { refused: `the request for ${request.need_type} was not sent: ${why}`, code: 'rejected' };
     }
     return answer;
   }

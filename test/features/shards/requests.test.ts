@@ -1,7 +1,7 @@
 /** Typed requests, cancellation, values, options, access rules and shared state, on real hosts. */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { NonRetryableError } from '../../../src/features/fleet/engine/index.ts';
 import { capabilityOf, offer, openShard } from '../../../src/features/shards/index.ts';
 import { CancelledError, InvalidOptionError } from '../../../src/core/kernel/index.ts';
@@ -182,14 +182,10 @@ it('rolls health up along dependencies that different shards report, also in a c
   await until(() => graph().includes('web healthy degraded api'), POLLING);
 });
 
-it.each([1, 100_000])('warns when an idempotency key is reused for a different input of %i characters', async (length) => {
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  onTestFinished(() => warn.mockRestore());
+it.each([1, 100_000])('rejects an idempotency key that is reused for a different input of %i characters', async (length) => {
   const app = await shard('app', { work: { first: ({ input }) => input[0] } });
-  const ask = async (letter) => (await app.need('first', letter.repeat(length), { key: 'k' })).result;
-  expect(await ask('a')).toBe('a');
-  expect(await ask('a')).toBe('a');
-  expect(warn.mock.calls).toEqual([]);
-  expect(await ask('b')).toBe('a');
-  expect(warn.mock.calls).toEqual([[expect.stringContaining('idempotency key'), 'SkeinWarning']]);
+  const ask = (letter) => app.need('first', letter.repeat(length), { key: 'k' });
+  expect((await ask('a')).result).toBe('a');
+  expect((await ask('a')).result).toBe('a');
+  expect(await ask('b')).toMatchObject({ ok: false, code: 'rejected', detail: expect.stringContaining('idempotency key') });
 });

@@ -1,5 +1,5 @@
 /** Signals that do not reach their handler: invalid data whose contract the flow does not know yet, and reused keys. */
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { agent, defineContract, Type } from '../../../../src/entry/index.ts';
 import { flowHome, suspended } from './fixture.ts';
 
@@ -64,16 +64,12 @@ it("a message fails instead of waiting again if a deploy's stricter schema rejec
   await expect(second.result(id)).rejects.toThrow('/yes');
 });
 
-it('warns when the idempotency key of a signal is reused for a different one', async () => {
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  onTestFinished(() => warn.mockRestore());
+it('refuses a signal that has the idempotency key of a different one', async () => {
   const flow = await flowHome().open({ agents: [waiting()] });
   const { id } = await flow.send(Job, {});
   const signal = (yes) => flow.signal(id, Answer, { yes }, 'key');
   expect(await signal(true)).toBe(true);
   expect(await signal(true)).toBe(true);
-  expect(warn.mock.calls).toEqual([]);
-  await signal(false);
-  expect(warn.mock.calls).toEqual([[expect.stringContaining('a different signal has its idempotency key'), 'SkeinWarning']]);
+  await expect(signal(false)).rejects.toMatchObject({ code: 'idempotency-conflict' });
   expect(await flow.result(id)).toEqual({ yes: true });
 });

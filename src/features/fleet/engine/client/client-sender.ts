@@ -14,6 +14,7 @@ import {
   InvalidOptionError,
   type Json,
   OverloadedError,
+  SkeinError,
 } from '../../../../core/kernel/index.ts';
 import { packTrace } from '../../../../core/ports/trace-context.ts';
 import { referencedBlob, type Contract, scopeKey } from '../../../../core/protocol/index.ts';
@@ -106,7 +107,7 @@ export class ClientSender {
     const sendOptions = { ...controlOptions(idempotencyKey), session: personSession(person) };
     const receipt = (await this.#port.say(contracts.SignalIntent, { id, name, data: stored }, sendOptions)) as string;
     if (isReceiptForOther(receipt, name, stored)) {
-      process.emitWarning(`${what} for ${id} was ignored: a different signal has its idempotency key`, 'SkeinWarning');
+      throw new SkeinError('idempotency-conflict', `${what} for ${id} was not sent: a different signal has its idempotency key`);
     }
     const outcome = receiptAnswer(receipt);
     if (outcome === 'full') throw new OverloadedError(`message ${id} has too many signals that no handler has taken yet`);
