@@ -86,9 +86,6 @@ class AsyncAttempt(Attempt):
         while tasks := [task for key, task in self._step_tasks.items() if key in self._runs and not self._runs[key].is_aborted]:
             await asyncio.wait(tasks)
 
-    def _check(self, kind: str, *, is_strict: bool = True) -> None:
-        super()._check(kind, is_strict=is_strict)
-
     def _raise_if_cancelled(self) -> None:
         if self.cancelled.is_set():
             raise asyncio.CancelledError()

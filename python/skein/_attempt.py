@@ -4,7 +4,6 @@ import inspect
 import itertools
 import threading
 import traceback
-import warnings
 from collections.abc import Callable
 from contextvars import ContextVar, copy_context
 from dataclasses import dataclass, field
@@ -153,17 +152,14 @@ class Attempt:
         if self._revision < revision:
             raise NonRetryableError(f"{what} needs a newer version of Skein than this fleet runs")
 
-    def _check(self, kind: str, *, is_strict: bool = False) -> None:
+    def _check(self, kind: str) -> None:
         """A stored step does not run again, so whatever it did to the context would be missing from a replay."""
         if kind not in _FIRST_REVISION:
             self._require_revision(kind)
         run = current_run.get(None)
         if run is None or kind in PUBLISHING:
             return
-        problem = f'"{kind}" is used inside step "{run.name}", so a replay would skip it: move it after the step'
-        if is_strict or kind not in _FIRST_REVISION:
-            raise NonRetryableError(problem)
-        warnings.warn(problem, RuntimeWarning, stacklevel=4)  # released handlers may do this
+        raise NonRetryableError(f'"{kind}" is used inside step "{run.name}", so a replay would skip it: move it after the step')
 
     def _retry_fields(self, should_retry: ShouldRetry | None) -> Line:
         if should_retry is None:
