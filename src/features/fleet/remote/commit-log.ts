@@ -26,29 +26,23 @@ export interface Execution {
   readonly isReusable?: boolean;
 }
 
-/** Keeps a log from refusing an id that the fleet has let expire, or one that cannot be stored. */
-export interface Leniency {
-  readonly keepMs: number;
-  /** Called when the storage fails. The ids are still kept in memory. */
-  readonly onStorageError: (error: unknown) => void;
-}
-
 export class CommitLog {
   readonly #stored: StoredLog | null;
-  readonly #leniency: Leniency | undefined;
+  readonly #keepMs: number;
   readonly #runs = new Map<string, { readonly run: string; readonly at: number }>();
   /** The writes that have not succeeded yet, by entry. */
   readonly #writing = new Map<string, Promise<void>>();
 
-  constructor(storage: KeyStorage | undefined, leniency?: Leniency) {
-    const entryChars = ENTRY_CHARS + (leniency === undefined ? 0 : TIME_CHARS);
-    this.#leniency = leniency;
+  /** After `keepMs`, a reusable id is no longer refused, because the fleet has let it expire. */
+  constructor(storage: KeyStorage | undefined, keepMs: number = Infinity) {
+    const entryChars = ENTRY_CHARS + (keepMs === Infinity ? 0 : TIME_CHARS);
+    this.#keepMs = keepMs;
     this.#stored = storage === undefined ? null : openLogStorage(storage, KEPT * entryChars);
   }
 
   /** Reads the storage, which an earlier process has written or another one shares. */
   async reload(): Promise<void> {
-    const text = (await this.#stored?.read().catch(this.#leniency?.onStorageError)) ?? '';
+    const text = (await this.#stored?.read()) ?? '';
     if (text.startsWith('{')) {
       throw new InvalidDataError("the key's storage returns the key for every name: it must keep each item under its own name");
     }
@@ -58,8 +52,8 @@ export class CommitLog {
     const entries = newestFirst.map(([, time, action, run]) => [action!, run!, (at = Number(time ?? at))] as const);
     for (const entry of entries.toReversed()) this.#remember(...entry);
     const [last] = newestFirst;
-    if (this.#leniency !== undefined && last !== undefined && last[1] === undefined) {
-      await this.#stored!.append(`@${Date.now()} ${last[0]}`).catch(this.#leniency.onStorageError);
+    if (this.#keepMs !== Infinity && last !== undefined && last[1] === undefined) {
+      await this.#stored!.append(`@${Date.now()} ${last[0]}`);
     }
   }
 
@@ -67,7 +61,7 @@ export class CommitLog {
     const [action, run] = hashes(execution);
     const known = this.#runs.get(action);
     if (known === undefined || known.run === run) return false;
-    return execution.isReusable !== true || Date.now() - known.at < (this.#leniency?.keepMs ?? Infinity);
+    return execution.isReusable !== true || Date.now() - known.at < this.#keepMs;
   }
 
   /** Adds an execution that is no repeat. Returns null if there is no write to wait for. */
@@ -79,8 +73,7 @@ export class CommitLog {
     this.#remember(action, run, begunAt);
     if (this.#stored === null) return null;
     const written = this.#stored
-      .append(this.#leniency === undefined ? entry : `@${begunAt} ${entry}`)
-      .catch(this.#leniency?.onStorageError)
+      .append(this.#keepMs === Infinity ? entry : `@${begunAt} ${entry}`)
       .catch((cause: unknown) => {
         this.#runs.delete(action); // no member commits it
         throw new StorageError(`it did not commit, because it cannot store the action's id: ${errorMessage(cause)}`, { cause });

@@ -1,6 +1,6 @@
 import { existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { joinMesh } from '../../../../src/features/fleet/index.ts';
 import { LINE_BYTES_MAX } from '../../../../src/features/fleet/mesh/members/lines.ts';
 import { fleet } from '../../../../src/entry/index.ts';
@@ -129,18 +129,16 @@ test("joining with an unusable commitLog, the member's record of committed actio
   expect(await namesOf(app)).toEqual(['idle']);
 });
 
-test.each(['before', 'after'])('joining only warns if the state directory becomes unwritable %s the join', async (when) => {
+test('a member commits nothing, and no other joins, while the state directory cannot store the ids of commits', async () => {
   const app = await opened(edge);
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  onTestFinished(() => warn.mockRestore());
-  const block = () => mkdirSync(join(app.home, 'members-edge.commits'));
   const commits = [];
-  if (when === 'before') block();
-  await joined(app, { members: ['a'], actions: [Switch], commit: ({ version }) => commits.push(version) });
-  if (when === 'after') block();
-  for (const version of [1, 2]) await app.mesh.act(Switch, { version }, SAFE);
-  expect(commits).toEqual([1, 2]);
-  expect(warn.mock.calls).toEqual([[expect.stringContaining('kept only in memory'), 'SkeinWarning']]);
+  const options = { actions: [Switch], commit: ({ version }) => commits.push(version) };
+  await joined(app, { ...options, members: ['a'] });
+  mkdirSync(join(app.home, 'members-edge.commits'));
+  const { members } = await app.mesh.act(Switch, { version: 1 }, { ...SAFE, members: ['a'] });
+  expect(JSON.stringify(members)).toContain("cannot store the action's id");
+  expect(commits).toEqual([]);
+  await expect(joined(app, { ...options, members: ['b'] })).rejects.toThrow('Set commitLog to another directory');
 });
 
 test('a member refuses to repeat an action that the fleet has forgotten for one day, or for longer if commitLog is set', async () => {

@@ -24,7 +24,7 @@ export interface JoinMeshOptions<A extends Contracts = Contracts, F extends Cont
   readonly actions?: A;
   /**
    * The directory in which they store the ids of their commits, so that they refuse a repeat after the fleet was restored. With
-   * `false` they keep no ids, and commit whatever the fleet runs. Default: the state directory, if they can write there. A
+   * `false` they keep no ids, and commit whatever the fleet runs. Default: the state directory. A
    * caller's own key then counts for a day, unless the contract has `stableKeys`.
    */
   readonly commitLog?: string | false;

@@ -13,7 +13,7 @@ const KEY_MS = 86_400_000 - 60_000;
 export interface CommitLogPlace {
   readonly fleet: string;
   readonly directory: string;
-  /** Whether the user chose the directory. Only then is it created, must its writes succeed, and does no id expire. */
+  /** Whether the user chose the directory. Only then is it created, and does no id expire. */
   readonly isChosen: boolean;
 }
 
@@ -30,15 +30,13 @@ export class JoinedCommits {
   readonly #log: CommitLog;
   readonly #withStableKeys: ReadonlySet<string>;
   readonly #runs = new Map<string, OpenRun>();
-  #hasWarned = false;
 
   /** Without a place, the ids are kept in memory only. */
   constructor(place: CommitLogPlace | undefined, actions: readonly Pick<Contract, 'type' | 'stableKeys'>[]) {
     this.#place = place;
     this.#withStableKeys = new Set(actions.filter(({ stableKeys }) => stableKeys).map(({ type }) => type));
-    const leniency =
-      place?.isChosen === true ? undefined : { keepMs: KEY_MS, onStorageError: (error: unknown) => this.#warn(error) };
-    this.#log = new CommitLog(place && join(place.directory, `members-${place.fleet}`), leniency);
+    const keepMs = place?.isChosen === true ? Infinity : KEY_MS;
+    this.#log = new CommitLog(place && join(place.directory, `members-${place.fleet}`), keepMs);
   }
 
   async load(): Promise<void> {
@@ -88,15 +86,5 @@ export class JoinedCommits {
 
   close(run: string): void {
     this.#runs.delete(run);
-  }
-
-  /** Does not use `onError`, where a program may treat every error as fatal. */
-  #warn(error: unknown): void {
-    if (this.#hasWarned) return;
-    this.#hasWarned = true;
-    process.emitWarning(
-      `joinMesh: the ids of commits are kept only in memory, so a restarted member may repeat an action after a restore: ${errorMessage(error)}. Set commitLog to a writable directory`,
-      'SkeinWarning',
-    );
   }
 }
