@@ -45,9 +45,9 @@ export function meshFromTransport(
   ): Promise<ActResult> => {
     checkOptions<ActOptions>('act', options, ACT_RULES);
     checkCombination('act', options);
-    const { idempotencyKey: id = randomUUID(), signal, at, local = false, quorum = 1, keep, ...others } = options;
+    const { idempotencyKey: id = randomUUID(), signal, at, local = false, quorum = 1, ...others } = options;
     const serialized = JSON.parse(
-      JSON.stringify({ ...others, ...(keep === true && { keep }), at: at instanceof Date ? at.getTime() : at }),
+      JSON.stringify({ ...others, at: at instanceof Date ? at.getTime() : at }),
     ) as Partial<ActRequest>;
     const request = { ...serialized, ...phase, id, action, quorum, payload: acceptPayload(payload, action, contract) };
     signal?.throwIfAborted();

@@ -152,7 +152,12 @@ export async function runCascade(type: string, options: CascadeOptions, mesh: Ca
       keep && phases.every(({ reached }) => reached) && (pick === all || remaining.every((member) => invited.has(member.name)));
     // A repeated phase may have no members now. `act` only returns its stored result, so any placeholder name will do.
     const selector = isRest ? {} : { members: members.length > 0 ? members : [key] };
-    const fields = { scope, isPhase: true, ...(isRest && { except: [...listed, ...uncertain] }), ...(keep && { keep: isKept }) };
+    const fields = {
+      scope,
+      isPhase: true,
+      ...(isRest && { except: [...listed, ...uncertain] }),
+      ...(options.keep !== undefined && { keep: isKept }),
+    };
     const result = await mesh
       .act({ ...phaseOptions, ...commonOptions, ...selector, quorum, idempotencyKey: ids[index]! }, fields)
       .catch(unlessOverBudget);

@@ -18,6 +18,7 @@ import {
   SkeinError,
   StorageError,
   TimeoutError,
+  InvalidOptionError,
 } from '../../../core/kernel/index.ts';
 import type { Telemetry } from '../../../core/ports/index.ts';
 import type * as protocol from '../../mesh/core/index.ts';
@@ -427,14 +428,16 @@ export class MeshNode implements Sector {
     };
     // A member that is away belongs to no node.
     if (request.isDelivery === true || (local && link !== undefined)) return conduct(expanded);
-    if (keep && (await this.storeParts(id, {})).begin === undefined) await this.#values.propose(request, scope);
+    const isNew = async (): Promise<boolean> => (await this.storeParts(id, {})).begin === undefined;
+    if (request.keep === undefined && this.#values.byType.has(action) && (await isNew())) {
+      throw new InvalidOptionError(
+        `${action} has a current value, which a member gets whenever it joins, also after this action: pass keep: true (--keep) to replace that value, or keep: false (--no-keep) to leave it`,
+      );
+    }
+    if (keep && (await isNew())) await this.#values.propose(request, scope);
     const result = await conduct({ ...expanded, scope });
     // The outcome is stored, so a later reading settles the value if this one fails.
-    if (keep) {
-      await this.#shareValues().catch(() => this.#catchUp.wake());
-    } else if (request.keep === undefined && result.counts.committed > 0 && this.#values.byType.has(action)) {
-      this.warn(`the action ${id} was not kept, so a member that joins gets an older value of ${action}: set keep`);
-    }
+    if (keep) await this.#shareValues().catch(() => this.#catchUp.wake());
     // A repeated key may belong to an action that was not kept.
     return keep ? { kept: false, ...result } : result;
   }

@@ -170,6 +170,12 @@ const ACT: Flags = {
   },
   'require-all': { type: 'boolean', subcommands: ['act'], help: 'act: abort if an enrolled member is away or quarantined' },
   keep: { type: 'boolean', subcommands: ['act'], help: 'act: keep it as the current value, which members get when they join' },
+  'no-keep': {
+    type: 'boolean',
+    subcommands: ['act'],
+    excludes: { flags: ['keep'] },
+    help: 'act: leave the current value as it is',
+  },
   key: { type: 'string', value: 'KEY', subcommands: ['act'], help: 'act: idempotency key: a repeat returns the first result' },
 };
 

@@ -11,7 +11,7 @@ export function actOptions(flags: Parsed, now: number): ActOptions & CascadeOpti
     windowMs: flags.number('window'),
     marginMs: flags.number('margin'),
     requireAll: flags.on('require-all') || null,
-    keep: flags.on('keep') || null,
+    keep: flags.on('no-keep') ? false : flags.on('keep') || null,
     outcomes: flags.value('outcomes'),
     strategy: flags.text('strategy'),
     idempotencyKey: flags.text('key'),

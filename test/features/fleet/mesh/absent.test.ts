@@ -12,6 +12,7 @@ import { command, joined, outcomes, PATIENT, SAFE, Switch, terminalCommand, Vote
 import { LONG_LEASE, remote } from './remote-members.ts';
 
 const KEEP = { ...SAFE, keep: true };
+const ONCE = { ...SAFE, keep: false };
 const Release = defineContract('release', Type.Object({ version: Type.Integer() }), { result: Type.Unknown() });
 const releaser = agent('releaser', { offers: [Release] }, async (release, ctx) => ({
   gathered: await ctx.gather(Vote, {}),
@@ -95,7 +96,7 @@ test('requireAll aborts while an enrolled member is offline or quarantined', asy
 }, 120_000);
 
 test('a member that joins or reboots gets the last action sent with `keep` before any newer action', async () => {
-  const { app, mesh, boot, own, warnings } = await start({
+  const { app, mesh, boot, own } = await start({
     prepare: ({ version }) => version === 9 && Promise.reject(new Error('no')),
   });
   const first = await boot('kiosk');
@@ -108,12 +109,22 @@ test('a member that joins or reboots gets the last action sent with `keep` befor
   const local = [];
   const prepare = ({ version }) => version === 3 && gate.resolve();
   await joined(app, { members: ['cache'], actions: [Switch], prepare, commit: ({ version }) => void local.push(version) });
-  expect((await mesh.act(Switch, { version: 3 }, SAFE)).counts.committed).toBe(3);
+  expect((await mesh.act(Switch, { version: 3 }, ONCE)).counts.committed).toBe(3);
   expect(first.versions).toEqual([2]);
   expect(second.versions).toEqual([2, 3]);
   expect(local).toEqual([2, 3]);
   expect(own).toEqual([2, 3]);
-  expect(warnings).toContainEqual(expect.stringContaining('was not kept'));
+
+  for (const method of ['act', 'cascade']) {
+    await expect(mesh[method](Switch, { version: 4 }, SAFE)).rejects.toMatchObject({ code: 'invalid-option' });
+  }
+  const refused = await terminalCommand(app.home, 'mesh', 'act', 'switch', '{"version":4}');
+  expect(refused.code).not.toBe(0);
+  expect(own).toEqual([2, 3]);
+  expect(await mesh.cascade(Switch, { version: 5 }, ONCE)).toMatchObject({ completed: true });
+  expect(
+    (await terminalCommand(app.home, 'mesh', 'act', 'switch', '{"version":6}', '--no-keep', '--margin', '2s')).out,
+  ).toContain('commit');
 }, 120_000);
 
 test('an action sent with `keep` is retried on a joining member that fails, but never after that member has a newer one', async () => {
@@ -124,9 +135,9 @@ test('an action sent with `keep` is retried on a joining member that fails, but 
   const flaky = await boot('flaky', { prepare: () => ++attempts === 1 && Promise.reject(new Error('busy')) });
   const broken = await boot('broken', { prepare: ({ version }) => isBroken && version === 1 && Promise.reject(new Error('no')) });
   await eventually(() => expect(flaky.versions).toEqual([1]), PATIENT);
-  await mesh.act(Switch, { version: 2 }, SAFE);
+  await mesh.act(Switch, { version: 2 }, ONCE);
   isBroken = false;
-  for (const version of [3, 4]) await mesh.act(Switch, { version }, SAFE);
+  for (const version of [3, 4]) await mesh.act(Switch, { version }, ONCE);
   expect(broken.versions).toEqual([2, 3, 4]);
 }, 120_000);
 
@@ -153,7 +164,7 @@ test('an action sent with `keep` reaches matching members that join later until 
   expect(JSON.parse((await command(home, 'mesh', 'clear', 'switch')).out).cleared).toEqual([body.id]);
   expect((await api.post('/fleets/edge/mesh/clear', { contract: 'switch' })).body).toEqual({ cleared: [] });
   const late = await boot('late');
-  await mesh.act(Switch, { version: 4 }, SAFE);
+  await mesh.act(Switch, { version: 4 }, ONCE);
   expect(late.versions).toEqual([4]);
 }, 120_000);
 
@@ -210,7 +221,7 @@ test('a policy can deny the delivery of a kept action to a member that rejoins, 
   const prepare = vi.fn();
   const denied = await strict.boot('kiosk', { key, prepare });
   // A newer action waits for any delivery that is due.
-  const { members } = await strict.mesh.act(Switch, { version: 2 }, { ...SAFE, members: ['kiosk'] });
+  const { members } = await strict.mesh.act(Switch, { version: 2 }, { ...ONCE, members: ['kiosk'] });
   expect(members).toMatchObject([{ outcome: 'aborted', reason: expect.stringContaining('a policy forbids it') }]);
   await eventually(() => expect(deliveries().slice(-3)).toMatchObject(delivery), PATIENT);
   expect(strict.own).toEqual([1]);

@@ -26,7 +26,7 @@ export interface ActOptions extends MemberSelector {
   readonly requireAll?: boolean;
   /**
    * Keeps a committed action as the contract's current value. A selected member gets it whenever it joins, also if it had it before,
-   * so its `commit` must be idempotent. Default: false.
+   * so its `commit` must be idempotent. It is required while the contract has a current value. Default: false.
    */
   readonly keep?: boolean;
   /** A commit is inside the window if it is at most this many milliseconds from the target time. Default: 50. */
