@@ -141,6 +141,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
         { ...options, home, onFailed },
         {
           ...internals,
+          isUnencrypted: loadDataKey(directory) === null,
           telemetry,
           commands: () => ({
             fleet: (request) => server.answer(request),

@@ -205,6 +205,7 @@ export async function startPartitions(
       internals: {
         ...(number === 0 ? services.ofFirst : {}),
         backend: lease.backend,
+        isUnencrypted: (await node.cipher()) === null,
         cluster: {
           parts: (id, user) => router.access.parts(id, user),
           threads: (...args) => router.access.threads(...args),

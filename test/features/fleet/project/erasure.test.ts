@@ -133,6 +133,20 @@ describe('in an embedded fleet', () => {
     expect(place.holders('Quixobar')).toEqual([]);
   });
 
+  it.each([
+    ['waits for', (ctx, Secret) => ctx.waitForSignal(Secret)],
+    ['calls', (ctx, Secret) => ctx.call(Secret, { card: 'Quixobar' })],
+  ])('without a key, a handler fails that %s a contract with an encrypted field', async (_, use) => {
+    const place = newPlace();
+    const Secret = defineContract('secret', Type.Object({ card: Type.String() }), { encrypted: ['card'] });
+    const Start = defineContract('start', Type.Null());
+    const app = await place.open(
+      fleet({ name: 'bank', agents: [agent('pay', { offers: [Start] }, (_data, ctx) => use(ctx, Secret))] }),
+    );
+    await expect(app.call(Start, null)).rejects.toThrow('the fleet has no key');
+    expect(place.holders('Quixobar')).toEqual([]);
+  });
+
   it("pruning one fleet leaves another's policy log", async () => {
     const place = newPlace();
     for (const name of ['quixobar', 'zanzubar']) {

@@ -57,6 +57,8 @@ export interface FlowInternals {
   readonly idleStateMs?: number | undefined;
   /** Keeps outputs beyond `keepOutputs` until they are released. A fleet's sinks need that. */
   readonly holdsOutputs?: boolean | undefined;
+  /** Whether it stores plain text. A handler can then not call or wait for a contract with `encrypted` fields. */
+  readonly isUnencrypted?: boolean;
   /** Called once the event is durable. */
   readonly onEvent?: ((event: FlowEvent) => void) | undefined;
   /** Makes the flow a partition of a fleet in a cluster. */
@@ -175,6 +177,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
         isolate: options.isolate,
         runningSteps: options.runningSteps,
         isHeld: options.isHeld,
+        findUnprotected: (contract) => (options.isUnencrypted === true ? describeMissingKey(contract) : null),
       });
 
       const client: FlowClient = new FlowClient(
@@ -206,6 +209,12 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
       };
     },
   };
+}
+
+/** The contracts of signals, and of calls to other fleets, are known only once a handler uses them. */
+function describeMissingKey({ type, encrypted }: Contract): string | null {
+  if (encrypted === undefined) return null;
+  return `${type} has encrypted fields (${encrypted.join(', ')}), and the fleet has no key: pass security.keySource to open, or set SKEIN_ENCRYPTION_KEY for skein up`;
 }
 
 /** Wraps a user's callback so that it runs in no caller's context, and its errors become process warnings. */

@@ -17,7 +17,7 @@ import { parseRecordValue } from '../../../../core/ports/tables.ts';
 import type { Contract } from '../../../../core/protocol/index.ts';
 import { inEmptyContext } from '../../../../platform/empty-context.ts';
 import { ActivityError } from '../../../../runtime/embedded/activity.ts';
-import type { Agent } from '../definition/agent.ts';
+import { type Agent, NonRetryableError } from '../definition/agent.ts';
 import {
   type AgentPayload,
   type Budget,
@@ -86,6 +86,8 @@ interface Hooks extends Pick<FlowServices, 'holds' | 'findRecipient' | 'readThre
   readonly confirmReservation?: ((agent: FlowAgent, ceiling?: Spend) => Promise<boolean>) | undefined;
   /** In a cluster: whether this node still holds the partition's lease. */
   readonly isHeld?: (() => boolean) | undefined;
+  /** Returns why the flow cannot store the contract's encrypted fields, or null if it can. */
+  readonly findUnprotected: (contract: Contract) => string | null;
   /**
    * In a cluster: runs a handler whose message is suspected of crashing the process. It holds a node-wide lock, so that only one
    * partition runs suspects at a time and a crash can be attributed.
@@ -178,8 +180,14 @@ export class FlowActivities {
       readThreads: hooks.readThreads,
       readState: async (owner) => (await readAll(port, STATE_TABLE, statePrefix(owner))).map(({ value }) => value),
       findUncallable: (contract) =>
-        findAmbiguity(contract.type, offerers.get(contract.type)) ?? findUncallable(contract, offered.get(contract.type)),
-      onSignalContract: (contract) => void this.signalContracts.set(contract.type, contract),
+        findAmbiguity(contract.type, offerers.get(contract.type)) ??
+        findUncallable(contract, offered.get(contract.type)) ??
+        hooks.findUnprotected(contract),
+      onSignalContract: (contract) => {
+        const problem = hooks.findUnprotected(contract);
+        if (problem !== null) throw new NonRetryableError(problem);
+        this.signalContracts.set(contract.type, contract);
+      },
     });
 
     this.#port = port;
