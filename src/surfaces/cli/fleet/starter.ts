@@ -12,7 +12,7 @@ const STARTER = `import { agent, defineContract, fleet, Type } from 'skein/fleet
 const schema = Type.Object({ user: Type.Optional(Type.String()), question: Type.String({ minLength: 1, maxLength: 4096 }) });
 const Ask = defineContract('ask', schema, {
   user: 'user', // each user has their own memory, ids and idempotency keys
-  statePerUser: true, // and their own state, so their questions are answered in order
+  orderingKey: 'user', // and their questions are answered in order
   stableKeys: true, // a message that is sent again with its id or key gives its steps the same idempotency keys
   result: Type.Object({ answer: Type.String(), remembered: Type.Array(Type.String()) }),
 });
