@@ -129,3 +129,5 @@ export type { KeyTable } from './keys/key-table.ts';
 export type { ARRIVAL_MS_MAX, ARRIVAL_STEP_MS, formatIncident, Incident, listArrivals, listIncidents } from './mesh/incidents.ts';
 export type { classSelectors } from './mesh/members/declared-class.ts';
 export type { unlinkedCallNotes } from '../../migrations/features/fleet/inspect/unlinked-calls.ts';
+export type { ownDatabaseUrls } from './cluster/options.ts';
+export type { encryptedFields } from './cluster/security/fields.ts';

@@ -10,7 +10,7 @@ import { randomInt } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { memory } from '../../core/contracts/index.ts';
-import { errorMessage, StorageError } from '../../core/kernel/index.ts';
+import { errorMessage, StorageError, InvalidOptionError } from '../../core/kernel/index.ts';
 import type { CustomFold, Group, MemoryConfig, Value } from './core/index.ts';
 import { MemoryActor, type MemoryOptions as ActorOptions } from './core/memory-actor.ts';
 import { YJS } from './core/entries/entry-derivation.ts';
@@ -70,6 +70,12 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   const checked = checkedMemoryOptions(given);
   const { home, realm = MEMORY_REALM } = checked;
   const agent = operatingAgent(checked);
+  // The server finds a private scope by the agent's name alone, and other people may have the same login name.
+  if (checked.redis !== undefined && checked.agent === undefined) {
+    throw new InvalidOptionError(
+      `openMemory: "redis" requires "agent", because all replicas with that name share its private scope; without "agent", this memory belongs to ${agent}`,
+    );
+  }
   const identity = await readIdentity(checked);
   const { group, options } = withGroup(checked, identity);
   const replica: Replica = { options, identity, agent, group };

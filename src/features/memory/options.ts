@@ -13,7 +13,6 @@ import type { Similar } from './io/index.ts';
 import { checkedRules, guardedMerge, type MergeFunction } from './merge-functions.ts';
 import type { Sharing } from './shared/link.ts';
 import { aGroup, type ConsensusGroup } from './consensus/consensus-options.ts';
-import { personAgent } from './names.ts';
 import type { PendingLearnRequest } from './pending-learns.ts';
 import { refuseRemovedOptions } from '../../platform/removed-options.ts';
 
@@ -176,12 +175,6 @@ export function checkedMemoryOptions(given: MemoryOptions, owner = 'openMemory')
   checkOptions<MemoryOptions>(owner, checked, RULES);
   if (checked.nats !== undefined && (checked.peers === 'none' || checked.bus !== undefined)) {
     throw new InvalidOptionError(`${owner}: "nats" cannot be combined with "bus" or with peers: "none"`);
-  }
-  // The server finds a private scope by the agent's name alone, and other people may have the same login name.
-  if (checked.redis !== undefined && checked.agent === undefined) {
-    throw new InvalidOptionError(
-      `${owner}: "redis" requires "agent", because all replicas with that name share its private scope; without "agent", this memory belongs to ${personAgent(checked.realm)}`,
-    );
   }
   const { config, onConflict, ...rest } = checked.nats === undefined ? checked : { ...checked, peers: 'machine' as const };
   const options = { ...rest, ...(onConflict === undefined ? {} : { onConflict: guardedMerge(onConflict) }) };

@@ -17,8 +17,9 @@ type StoredScopes = ReadonlyMap<string, ScopeSettings>;
 
 /** `isRequested` pairs them now. A copy of this memory has its key, and so needs no pairing. */
 export function isPaired(scopes: StoredScopes, own: Side, peer: Side, isRequested: boolean): boolean {
-  if (peer.agent === own.agent)
+  if (peer.agent === own.agent) {
     return isRequested || peer.key === own.key || hasKey(scopes.get(privateScope(own.agent)), peer.key);
+  }
   if (!isRequested) return false;
 
   throw new MemoryRefused(

@@ -212,7 +212,8 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
 }
 
 /** The contracts of signals, and of calls to other fleets, are known only once a handler uses them. */
-function describeMissingKey({ type, encrypted }: Contract): string | null {
+function describeMissingKey(contract: Contract & { readonly carries?: Contract }): string | null {
+  const { type, encrypted } = contract.carries ?? contract;
   if (encrypted === undefined) return null;
   return `${type} has encrypted fields (${encrypted.join(', ')}), and the fleet has no key: pass security.keySource to open, or set SKEIN_ENCRYPTION_KEY for skein up`;
 }

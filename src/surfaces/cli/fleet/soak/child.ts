@@ -6,7 +6,7 @@
  * child reports back.
  */
 import { randomBytes } from 'node:crypto';
-import { existsSync, readdirSync } from 'node:fs';
+import { existsSync, readdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { sum } from '../../../../core/kernel/collections.ts';
 import type {
@@ -22,7 +22,6 @@ import { isPlainObject, errorMessage } from '../../../../core/kernel/index.ts';
 import type { Outcome } from '../../../../platform/index.ts';
 import { refuse } from '../../../../platform/problem.ts';
 import { followProxyVariables } from '../../../../platform/proxy.ts';
-import { writeAtomicSync } from '../../../../runtime/embedded/atomic-file.ts';
 import { loadFleet } from '../load.ts';
 import { sampleInputs } from '../sample-inputs.ts';
 import type { FromFleet, Reading, SoakTarget, ToFleet } from './messages.ts';
@@ -70,7 +69,11 @@ async function start({ file, input, home }: SoakTarget): Promise<Outcome<string>
 function temporarySecurity(definition: FleetDefinition, home: string): Pick<OpenFleetOptions, 'security'> {
   if (encryptedFields(definition).length === 0) return {};
   const path = join(home, 'soak.key');
-  if (!existsSync(path)) writeAtomicSync(path, randomBytes(32).toString('base64'), { mode: 0o600 });
+  if (!existsSync(path)) {
+    // The test may kill this process, which must not leave half a key.
+    writeFileSync(`${path}.new`, randomBytes(32).toString('base64'), { mode: 0o600 });
+    renameSync(`${path}.new`, path);
+  }
   return { security: { keySource: `file:${path}` } };
 }
 
