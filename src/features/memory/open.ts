@@ -10,7 +10,7 @@ import { randomInt } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { memory } from '../../core/contracts/index.ts';
-import { errorMessage, StorageError } from '../../core/kernel/index.ts';
+import { errorMessage, StorageError, InvalidOptionError } from '../../core/kernel/index.ts';
 import type { CustomFold, Group, MemoryConfig, Value } from './core/index.ts';
 import { MemoryActor, type MemoryOptions as ActorOptions } from './core/memory-actor.ts';
 import { YJS } from './core/entries/entry-derivation.ts';
@@ -70,6 +70,12 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   const checked = checkedMemoryOptions(given);
   const { home, realm = MEMORY_REALM } = checked;
   const agent = operatingAgent(checked);
+  // The server finds a private scope by the agent's name alone, and other people may have the same login name.
+  if (checked.redis !== undefined && checked.agent === undefined) {
+    throw new InvalidOptionError(
+      `openMemory: "redis" requires "agent", because all replicas with that name share its private scope; without "agent", this memory belongs to ${agent}`,
+    );
+  }
   const identity = await readIdentity(checked);
   const { group, options } = withGroup(checked, identity);
   const replica: Replica = { options, identity, agent, group };
@@ -313,7 +319,9 @@ async function startSync(
   // this, because they do not trust each other: any holder of the realm's key could pose as an instance and receive this agent's
   // private scope.
   if (host.register !== null && options.brief !== true && group?.protocol !== 'pbft') {
-    streams.onClose(await followInstances(client, host.register, records, options));
+    // A group's members on other machines may be other people with the same login name, which is the default agent.
+    const sharesPrivateScope = group === null || options.nats === undefined || options.agent !== undefined;
+    streams.onClose(await followInstances(client, host.register, records, options, sharesPrivateScope));
   }
 }
 

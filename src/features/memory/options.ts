@@ -51,7 +51,7 @@ export interface MemoryOptions {
    * else within this state directory.
    */
   readonly consensus?: ConsensusGroup;
-  /** A Redis or Valkey server, as `redis://` or `rediss://` URL, through which replicas sync without being open at the same time. */
+  /** A Redis or Valkey server, as `redis://` or `rediss://` URL, through which replicas sync without being open at the same time. Requires `agent`. */
   readonly redis?: string;
   /** @internal Shared stores other than `redis`. */
   readonly shared?: Sharing;

@@ -5,15 +5,19 @@
  * The field `do` says what the parent requests: to send an input, await a result, measure or close. The field `is` says what the
  * child reports back.
  */
-import { readdirSync } from 'node:fs';
+import { randomBytes } from 'node:crypto';
+import { existsSync, readdirSync, renameSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { sum } from '../../../../core/kernel/collections.ts';
 import type {
   FleetDefinition,
   FleetEvent,
   FleetServices,
+  OpenFleetOptions,
   RunningFleet,
   SimulatedInput,
 } from '../../../../features/fleet/index.ts';
+import { encryptedFields } from '../../../../features/fleet/cluster/security/fields.ts';
 import { isPlainObject, errorMessage } from '../../../../core/kernel/index.ts';
 import type { Outcome } from '../../../../platform/index.ts';
 import { refuse } from '../../../../platform/problem.ts';
@@ -50,11 +54,27 @@ async function start({ file, input, home }: SoakTarget): Promise<Outcome<string>
   if (!samples.ok) return samples;
   try {
     // Disable topics, so that the test cannot reach a real message broker.
-    serve(await definition.open({ home, onEvent, topics: false }), definition, samples.value);
+    serve(
+      await definition.open({ home, onEvent, topics: false, ...temporarySecurity(definition, home) }),
+      definition,
+      samples.value,
+    );
     return { ok: true, value: definition.name };
   } catch (error) {
     return refuse({ kind: 'refused', what: `the fleet ${definition.name} did not start: ${errorMessage(error)}`, next: '' });
   }
+}
+
+/** A fleet with encrypted fields needs a key. Its data is temporary, so the test uses a key of its own, which is deleted with it. */
+function temporarySecurity(definition: FleetDefinition, home: string): Pick<OpenFleetOptions, 'security'> {
+  if (encryptedFields(definition).length === 0) return {};
+  const path = join(home, 'soak.key');
+  if (!existsSync(path)) {
+    // The test may kill this process, which must not leave half a key.
+    writeFileSync(`${path}.new`, randomBytes(32).toString('base64'), { mode: 0o600 });
+    renameSync(`${path}.new`, path);
+  }
+  return { security: { keySource: `file:${path}` } };
 }
 
 function serve(fleet: RunningFleet, definition: FleetDefinition, samples: readonly SimulatedInput[]): void {
