@@ -2173,6 +2173,8 @@ export interface components {
             readonly user?: string;
             readonly messageId: string;
             readonly correlation: string;
+            /** @description For a tool call: the message that has asked, unless that is the input */
+            readonly askedBy?: string;
             readonly hash: string;
             readonly requestedAt: string;
         };
