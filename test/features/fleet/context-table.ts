@@ -9,8 +9,21 @@ export const [Note, Task, Wait, Poll, Switch] = ['note', 'task', 'wait', 'poll',
 
 /** The members that neither store nor send anything that the handler gives them. */
 export const INERT = [
-  ...['message', 'state', 'runtime', 'now', 'attempt', 'idempotencyKey', 'signal'],
-  ...['currentTime', 'sleep', 'patched', 'flag', 'random', 'uuid', 'busy', 'onExit'],
+  'message',
+  'state',
+  'runtime',
+  'now',
+  'attempt',
+  'idempotencyKey',
+  'signal',
+  'currentTime',
+  'sleep',
+  'patched',
+  'flag',
+  'random',
+  'uuid',
+  'busy',
+  'onExit',
 ];
 
 const seedId = async (ctx, name) => (await ctx.recall({ text: `${name}seed`, limit: 1 }))[0].id;

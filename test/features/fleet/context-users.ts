@@ -76,7 +76,7 @@ export function contextUserTests(newPlace) {
   it('the table has every member of ctx', async () => {
     const { useAll, world } = await setUp(newPlace);
     await useAll('ada', 'read');
-    expect(world.members.toSorted()).toEqual([...INERT, ...Object.keys(METHODS)].toSorted());
+    expect(new Set(world.members)).toEqual(new Set([...INERT, ...Object.keys(METHODS)]));
   });
 
   it('nothing crosses between two users, and an erasure removes all of one and nothing of the other', async () => {

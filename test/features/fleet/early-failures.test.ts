@@ -78,6 +78,7 @@ it.each(['handler', 'item'])(
       'act',
       'cascade',
       'gather',
+      'delegate',
       'recall',
       'revise',
       'forget',

@@ -10,8 +10,9 @@ const [Seed, Check] = ['seed', 'check'].map((name) => defineContract(name, loose
 
 function library() {
   const refute = async ({ text, scopes }, ctx) => {
-    for (const { id, relation } of await ctx.recall({ text, scopes }))
+    for (const { id, relation } of await ctx.recall({ text, scopes })) {
       if (relation === null) await ctx.verify(id, false, 'checked');
+    }
   };
   return fleet({
     name: 'library',
@@ -102,17 +103,25 @@ export function userScopeTests(newPlace) {
 
   it("the mesh's methods take the user of the handler that calls them, but not after it has ended", async () => {
     const ended = Promise.withResolvers();
-    let later;
+    const later = Promise.withResolvers();
     const { app, tasks } = await desk(async (_, ctx) => {
       await ctx.step('delegate', ({ idempotencyKey }) => app.mesh.delegate('task', { idempotencyKey }));
       await ctx.sleep(1);
       await ctx.step('ask', () => app.mesh.ask('question'));
-      later = ended.promise.then(() => app.mesh.delegate('later'));
+      later.resolve(ended.promise.then(() => app.mesh.delegate('later')));
     });
     await app.call(Run, { who: 'ada' });
     ended.resolve();
-    await later;
+    await later.promise;
     expect(tasks).toEqual(['ada task', 'ada question', 'undefined later']);
+  });
+
+  it('a handler follows the task that has begun under its key without a user', async () => {
+    const delegate = () => app.mesh.delegate('task', { idempotencyKey: 'one' });
+    const { app, tasks } = await desk((_, ctx) => ctx.step('delegate', delegate));
+    const first = await delegate();
+    expect(await app.call(Run, { who: 'ada' })).toEqual(first);
+    expect(tasks).toEqual(['undefined task']);
   });
 
   it("an agent's task from ctx.delegate continues after a restart, and runs once", async () => {

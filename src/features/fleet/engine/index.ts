@@ -207,6 +207,7 @@ export type { UserMemory } from './operations/user-memory.ts';
 export type { EmitOptions } from './client/send-options.ts';
 export type { PostgresClient, PostgresPool } from './transactions/types.ts';
 export { failRunningStep, noteStepInput, reserveInStep, hasRefusedOperation, runningStep } from './operations/step-runner.ts';
+export { handlerUser } from './execution/handler-user.ts';
 export { Withdrawal } from './streams/publisher.ts';
 export type {
   ActCounts,
@@ -215,9 +216,12 @@ export type {
   CascadeOptions,
   CascadePhase,
   CascadeResult,
+  HandlerDelegateOptions,
   HandlerGatherOptions,
+  MemberFailure,
   MemberOutcome,
   MemberSelector,
+  MeshDelegateResult,
 } from './definition/mesh-types.ts';
 export { inspectFunction, isInspectorAvailable } from './inspector.ts';
 export type { StartedOperation } from './execution/execution-types.ts';

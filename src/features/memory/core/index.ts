@@ -9,6 +9,7 @@ export {
   isInstanceScope,
   isScopeOfUser,
   isUserInstance,
+  isNamedCollective,
   isUserScope,
   linkScope,
   mayRead,

@@ -239,7 +239,7 @@ export {
   type Threaded,
   userThreadsPrefix,
 } from './threads.ts';
-export { anonymousUser } from './users.ts';
+export { anonymousUser, endUser } from './users.ts';
 export type { asTextPart, convertsOutputs } from '../../../../migrations/features/fleet/engine/core/record-version-1.ts';
 export type { possibleOwners } from '../../../../migrations/features/fleet/engine/core/unhashed-states.ts';
 export { nextAttempt, outlastsOutages } from './handlers/retries.ts';

@@ -39,7 +39,7 @@ export interface Thread<Entry extends ThreadEntry = ThreadEntry> {
   readonly own: readonly string[];
   /** Whether another user has written the state. */
   readonly isShared: boolean;
-  /** The hashes of up to two of the users who have messages in the thread. A node of an earlier release leaves it out. */
+  /** The hashes of up to two of the users who have messages in the thread. Absent if the answering node does not report them. */
   readonly users?: readonly string[];
 }
 

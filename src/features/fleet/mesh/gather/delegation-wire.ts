@@ -4,7 +4,7 @@ import type { GatherChoice, GatherOptions } from '../../../../platform/gather-ty
 import type { JobRequest } from '../../users/jobs.ts';
 import type { MeshDelegateResult } from '../verb-types.ts';
 
-/** A client repeats this request until it has the whole result. A user's task has its own `op`, which earlier releases refuse. */
+/** A client repeats this request until it has the whole result. A user's task has its own `op`, so that no node drops its user. */
 export interface DelegateRequest extends JobRequest {
   readonly op: 'delegate' | 'user-delegate';
   readonly wait: true;
@@ -26,7 +26,7 @@ export interface Task {
   readonly key: string;
   /** The end user, as a `userKey`. */
   readonly user?: string;
-  /** For a user that the task has from a handler: the key as given, under which 0.7.0 may have begun the task. */
+  /** For a user that the task has from a handler: the key as given. See `findUnscopedTask`. */
   readonly commonKey?: string;
   readonly text: string;
   readonly from: string;

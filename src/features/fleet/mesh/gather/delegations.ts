@@ -16,6 +16,7 @@ import {
   sha256Hex,
   SkeinError,
 } from '../../../../core/kernel/index.ts';
+import { findUnscopedTask } from '../../../../migrations/features/fleet/mesh/unscoped-tasks.ts';
 import type { GatherTarget } from '../../../../platform/gather-types.ts';
 import { Delegate } from '../../engine/definition/member-rules.ts';
 import { newId } from '../../engine/client/real-time.ts';
@@ -98,10 +99,8 @@ export class Delegations {
     this.#running.set(run, { id: operationId(task.key), cancelled });
     try {
       await earlier?.catch(() => {});
-      const common = { ...task, key: task.commonKey ?? task.key };
-      if (task.commonKey !== undefined && (await this.#store(common, {})).begin?.digest === digestOf(task)) {
-        return await this.#follow(common);
-      }
+      const unscoped = await findUnscopedTask(task, async (one) => (await this.#store(one, {})).begin?.digest === digestOf(one));
+      if (unscoped !== null) return await this.#follow(unscoped);
       const isNew = (await this.#store(task, {})).begin === undefined;
       return (isNew ? await this.#run(task, run, cancelled.signal) : null) ?? (await this.#follow(task));
     } finally {

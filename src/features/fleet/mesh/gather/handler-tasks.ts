@@ -6,7 +6,6 @@ import { randomUUID } from 'node:crypto';
 import { sha256Hex, SkeinError } from '../../../../core/kernel/index.ts';
 import type { GatherChoice, GatherResult, GatherTarget } from '../../../../platform/gather-types.ts';
 import { activeTrace } from '../../../../platform/tracing/spans.ts';
-import type { OperatorTask } from '../../engine/definition/member-rules.ts';
 import type { HandlerDelegateOptions, MeshDelegateResult } from '../../engine/definition/mesh-types.ts';
 import type { HandlerOperation } from '../handler-methods.ts';
 import { operationKey } from '../operation-key.ts';
@@ -31,7 +30,7 @@ export class HandlerTasks {
 
   async run(operation: HandlerOperation, signal: AbortSignal): Promise<MeshDelegateResult> {
     const { members, labels, capability, timeoutMs = TASK_TIMEOUT_MS } = operation.options as HandlerDelegateOptions;
-    const data = { ...(operation.data as OperatorTask), taskId: sha256Hex(operationKey(operation.id)).slice(0, 32) };
+    const data = { ...(operation.data as object), taskId: sha256Hex(operationKey(operation.id)).slice(0, 32) };
     const result = await runAttempts({ choice: { members, labels, capability }, timeoutMs }, async (number, choice, leftMs) => {
       const id = attemptId(operation, number);
       try {
