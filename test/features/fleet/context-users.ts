@@ -20,7 +20,15 @@ async function setUp(newPlace, limits = {}) {
   const reached = new Set();
   const held = new Set();
   const undone = new Set();
-  const world = { pool: place.pool, reach: (text) => void reached.add(text), app: null, isHeld: false, costUsd: 0, members: [] };
+  const world = {
+    pool: place.pool,
+    reach: (text) => void reached.add(text),
+    app: null,
+    isHeld: false,
+    costUsd: 0,
+    paid: new Set(),
+    members: [],
+  };
 
   const probe = agent(
     'probe',
@@ -42,7 +50,10 @@ async function setUp(newPlace, limits = {}) {
       const secret = ctx.message.type === Wait.type ? await ctx.waitForSignal('go') : text;
       ctx.onAbort('undo', () => void undone.add(secret));
       await ctx.step('reach', () => world.reach(secret));
-      if (world.costUsd > 0) await ctx.step('pay', () => ctx.spend({ usd: world.costUsd }));
+      if (world.costUsd > 0) {
+        await ctx.step('pay', () => ctx.spend({ usd: world.costUsd }));
+        return void world.paid.add(ctx.message.user);
+      }
       if (world.isHeld) await ctx.step('hold', () => void held.add(secret)).then(() => ctx.waitForSignal('never'));
       ctx.learn(`remember ${secret}`);
       return (await ctx.recall({ text: 'remember', limit: 100 })).map((one) => one.text);
@@ -147,10 +158,11 @@ export function contextUserTests(newPlace) {
     world.costUsd = BUDGET_USD;
     for (const name of namesWith(({ onCancel }, method) => onCancel === 'stopped' || method === 'start')) {
       const who = `rich${name.toLowerCase()}`;
-      await send(who, name);
-      await expect
-        .poll(async () => (await app.exportUser(who)).report.spending.usd, { ...POLLING, message: name })
-        .toBe(BUDGET_USD);
+      const first = await send(who, name);
+      await expect.poll(() => world.paid.has(who), { ...POLLING, message: name }).toBe(true);
+      // A caller that is still open could hold the user's permit, which is a limit too.
+      await app.cancel(first);
+      await app.result(first).catch(() => {});
       const id = await send(who, 'write');
       const awaited = async () => (await app.describe(id)).waitsFor.map(({ kind }) => kind);
       await expect.poll(awaited, { ...POLLING, message: name }).toContain('limit');
