@@ -25,6 +25,8 @@ const EXAMPLE = `checks:
     kind: tests
     minutes: 20
     junit: build/reports/*.xml
+jobs:
+  e2e: false
 setup: npm ci
 services: [postgres]
 preview: npm run dev
