@@ -3,7 +3,7 @@ export { type Agent, agent, type AgentOptions, type AgentRelease, NonRetryableEr
 export type { Flow, FlowOptions, FlowOutput } from './flow.ts';
 export type { HostInternals } from './open.ts';
 export { aBudget, type Handler, anAgent } from './definition/agent.ts';
-export type { FlowServices, RunIo } from './execution/run-services.ts';
+export type { FlowServices, IsolatedRun, RunIo } from './execution/run-services.ts';
 export { anAction, Ask, Broadcast, Delegate, someLabels } from './definition/member-rules.ts';
 export type {
   AgentContext,

@@ -247,3 +247,4 @@ export { anonymousUser, endUser } from './users.ts';
 export type { asTextPart, convertsOutputs } from '../../../../migrations/features/fleet/engine/core/record-version-1.ts';
 export type { possibleOwners } from '../../../../migrations/features/fleet/engine/core/unhashed-states.ts';
 export { nextAttempt, outlastsOutages } from './handlers/retries.ts';
+export { agentOfAccount, payingAgents } from './limits/payers.ts';

@@ -182,7 +182,7 @@ export interface SharedBudgets {
   pausedUntil(accountName: string, limit: Budget, now: Millis, wanted?: Spend, ignoresCeilings?: boolean): Millis | null;
   /** The sum of the accounts of all partitions. */
   total(accountName: string, limit: Budget, now: Millis): BudgetStatus;
-  /** Whether a node of the previous release is running, which does not answer claims. */
+  /** Whether a node with a lower format number is running, which does not answer claims. */
   hasEarlierNodes?(): boolean;
 }
 

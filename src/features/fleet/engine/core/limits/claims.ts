@@ -8,9 +8,8 @@
 import type { Millis } from '../../../../../core/kernel/index.ts';
 import type { TableOf } from '../../../../../core/ports/index.ts';
 import type { Partition } from '../partitions/partition.ts';
-import type { ClaimTransfer } from '../partitions/streams.ts';
 import type { Effects } from '../tables.ts';
-import { type Demand, Holds, type OwnedAccounts } from './holds.ts';
+import { type ClaimTransfer, type Demand, Holds, type OwnedAccounts } from './holds.ts';
 import { isSite, SiteCosts } from './site-costs.ts';
 
 /** Has a `Claim` under its id. */

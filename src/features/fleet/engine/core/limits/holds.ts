@@ -5,7 +5,6 @@
  */
 import type { Millis } from '../../../../../core/kernel/index.ts';
 import type { TableOf } from '../../../../../core/ports/index.ts';
-import type { ClaimTransfer } from '../partitions/streams.ts';
 import type { Effects } from '../tables.ts';
 import { type Amount, ZERO } from './budgets.ts';
 import { covers, subtractAmount } from './key-budget.ts';
@@ -22,6 +21,13 @@ export interface Demand {
   readonly amount?: Amount;
   readonly isCeiling?: true;
 }
+
+/** Between an operation and the partition that owns an account. See `claims.ts`. `cost` is what the sender knows of a call site. */
+export type ClaimTransfer = { readonly is: 'claim'; readonly claim: string; readonly account: string; readonly cost?: Amount } & (
+  | { readonly do: 'ask'; readonly demand: Demand }
+  | { readonly do: 'answer'; readonly state: 'granted' | 'waiting' | 'due' }
+  | { readonly do: 'release' }
+);
 
 interface Hold {
   readonly claim: string;

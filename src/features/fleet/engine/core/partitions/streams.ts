@@ -8,7 +8,7 @@
 import type { Id, Json, Millis } from '../../../../../core/kernel/index.ts';
 import type { TableOf } from '../../../../../core/ports/index.ts';
 import type { Amount } from '../limits/budgets.ts';
-import type { Demand } from '../limits/holds.ts';
+import type { ClaimTransfer } from '../limits/holds.ts';
 import type { InputOptions } from '../input-options.ts';
 import type { Ending, MessageTarget, StoredError } from '../handlers/steps.ts';
 import type { Effects } from '../tables.ts';
@@ -61,13 +61,6 @@ export type PermitTransfer = { readonly is: 'permit'; readonly item: string; rea
   | { readonly do: 'retired'; readonly instance: string }
   | { readonly do: 'spend'; readonly amount: Amount }
   | { readonly do: 'start' | 'release' }
-);
-
-/** Between an operation and the partition that owns an account. See `claims.ts`. `cost` is what the sender knows of a call site. */
-export type ClaimTransfer = { readonly is: 'claim'; readonly claim: string; readonly account: string; readonly cost?: Amount } & (
-  | { readonly do: 'ask'; readonly demand: Demand }
-  | { readonly do: 'answer'; readonly state: 'granted' | 'waiting' | 'due' }
-  | { readonly do: 'release' }
 );
 
 /**
