@@ -90,7 +90,10 @@ const close = (target: Methods) => attempt('close', '', () => target.close?.(), 
 
 function firstCall(target: Methods): unknown {
   const [name, example] = Object.entries(OPENERS[subject]!.methods)[0]!;
-  return target[name]!(...argumentsOf(example));
+  const args = argumentsOf(example);
+  // The calls before may have used the example's idempotency key with other data, which is refused.
+  if (name === 'send') args[2] = 'unused key';
+  return target[name]!(...args);
 }
 
 async function reopens(args: unknown[], home: string): Promise<void> {
