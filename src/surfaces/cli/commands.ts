@@ -35,7 +35,6 @@ export const COMMANDS: Commands = Object.fromEntries(GROUPS.flatMap(({ commands 
 export const REMOVED: ReadonlyMap<string, string> = new Map([
   ['fleet', 'use skein shards'],
   ['memory seal', 'use skein memory encrypt'],
-  ['approve --yes', 'leave out --yes: skein approve never asks for confirmation'],
   ['reject --yes', 'leave out --yes: skein reject never asks for confirmation'],
 ]);
 

@@ -111,7 +111,7 @@ export {
 export type { SharedLimits } from './limits/agent-queue.ts';
 export type { PartitionOptions } from './partitions/partition.ts';
 export { burstSize, RATE_TABLE, type RateLimit } from './limits/rate.ts';
-export { payingAgents } from './limits/payers.ts';
+export { agentOfAccount, payingAgents } from './limits/payers.ts';
 export { computeAllowance, KEY_BUDGET_TABLE, type KeyAccount } from './limits/key-budget.ts';
 export { INSTANCE_TABLE, KEY_RATE_TABLE } from './limits/key-limits.ts';
 export { latencySketch, type Sample, SAMPLE_TABLE, SERIES_RANGES, SERIES_TABLE, type SeriesRange } from './reports/series.ts';
@@ -247,4 +247,3 @@ export { anonymousUser, endUser } from './users.ts';
 export type { asTextPart, convertsOutputs } from '../../../../migrations/features/fleet/engine/core/record-version-1.ts';
 export type { possibleOwners } from '../../../../migrations/features/fleet/engine/core/unhashed-states.ts';
 export { nextAttempt, outlastsOutages } from './handlers/retries.ts';
-export { agentOfAccount, payingAgents } from './limits/payers.ts';

@@ -157,18 +157,18 @@ export class TrustEvidence implements MemoryPart {
    * scope of an end user or in a named collective counts only if that scope is among `reached`.
    */
   tableFor(reader: string, now: Millis, reached: readonly string[] = []): Readonly<Record<string, number>> {
-    const own = new Set(reached.filter(isSeparate));
+    const own = new Set(reached.filter((scope) => this.#isSeparate(scope)));
     const key = [reader, ...own].join(' ');
     const cached = this.#tables.get(key);
     if (cached !== undefined && now < cached.until) return cached.table;
     const { trust } = this.#config;
     const requester = parseRequester(reader, undefined, new Set());
     const readable = (scope: string): boolean => {
-      if (isSeparate(scope)) return own.has(scope);
+      if (this.#isSeparate(scope)) return own.has(scope);
       const members = scope.startsWith('collective/') ? this.#federations.members(scope.slice('collective/'.length)) : null;
       return mayRead(requester, scope, { ...DEFAULT_SCOPE_SETTINGS, members });
     };
-    const vouches = [...this.#vouches.values()].filter(({ scope }) => !isSeparate(scope) || own.has(scope));
+    const vouches = [...this.#vouches.values()].filter(({ scope }) => !this.#isSeparate(scope) || own.has(scope));
     const basis = { viewer: reader, vouches, evidence: this.#evidence, readable, now };
     const table = { ...trustTable(trust, basis) };
     // For the other members of the reader's federations, use the federation's trust rules. The result is capped by the trust that
@@ -184,8 +184,10 @@ export class TrustEvidence implements MemoryPart {
     this.#tables.set(key, { until: (Math.floor(now / bucket) + 1) * bucket, table });
     return table;
   }
-}
 
-function isSeparate(scope: string): boolean {
-  return isUserScope(scope) || isNamedCollective(scope);
+  /** A federation's collective is not separate: its evidence counts for all its members. */
+  #isSeparate(scope: string): boolean {
+    if (!isNamedCollective(scope)) return isUserScope(scope);
+    return this.#federations.members(scope.slice('collective/'.length)).length === 0;
+  }
 }
