@@ -86,7 +86,7 @@ export const DrainIntent: Contract<Static<typeof Control>> = builtInContract('wo
 /** Everything in flight is cancelled; the run can be resumed. */
 export const KillIntent: Contract<Static<typeof Control>> = builtInContract('work.intent.kill.v1', Control);
 /** Starts a new session with a fresh time limit. Interrupted tasks continue. */
-export const ResumeIntent: Contract<Static<typeof Resume>> = builtInContract('work.intent.resume.v1', Resume, { minor: 4 });
+export const ResumeIntent: Contract<Static<typeof Resume>> = builtInContract('work.intent.resume.v1', Resume, { minor: 5 });
 
 const Hold = Type.Object({ run: Name, scopes: Type.Array(Type.String({ maxLength: 256 }), { maxItems: 1024 }) }, closed);
 /** The complete list of the run's halted scopes. Agents in these scopes start nothing, and the others continue. */
