@@ -450,7 +450,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     const { items, partition } = this.#work;
     // `LookIntent` changes nothing. It reports the unfinished work, and like any input it is followed by starting handlers.
     if (type === flow.LookIntent.type) {
-      return out.answer({ open: items.size + (partition?.streams.size ?? 0), gated: this.#runs.gatedSent });
+      return out.answer({ open: items.size + (partition?.streams.size ?? 0), gated: this.#runs.completions.gatedSent });
     }
     if (type === flow.ApproveIntent.type) return this.#approve(envelope.data as ApprovalDecision, context, out);
     if (!COMMAND_TYPES.has(type)) return this.#acceptMessage(envelope, context, out);

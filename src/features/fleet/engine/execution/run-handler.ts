@@ -19,14 +19,12 @@ import {
   InvalidOptionError,
   is,
   type Json,
-  errorMessage,
   sha256Hex,
   SkeinError,
 } from '../../../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../../../core/protocol/index.ts';
-import { ActivityError, InterruptedError } from '../../../../runtime/embedded/activity.ts';
 import { CALLBACK_STEP, parseCallbackToken } from '../client/callbacks.ts';
-import { findRethrown, type RethrownFailure } from './failed-operations.ts';
+import { findRethrown } from './failed-operations.ts';
 import type { AgentContext, AgentRuntime, Callback, SignalOptions } from '../definition/context.ts';
 import {
   type AgentPayload,
@@ -34,17 +32,15 @@ import {
   type Emitted,
   COMPENSATIONS,
   EMITTED,
-  errorInfo,
-  type Failure,
   findUndeclared,
   type FlowAgent,
   type RunOutcome,
   type Completed,
 } from '../core/index.ts';
-import type { Pause } from './execution-types.ts';
-import type { RunEnd, StepLink } from './execution-types.ts';
+import { throwInterrupted, toActivityError } from './activity-errors.ts';
+import type { Pause, RunEnd, StepLink } from './execution-types.ts';
 import { Execution } from './execution.ts';
-import { asFinal, isFinal, showsOutage, storedError } from '../failures.ts';
+import { asFinal } from '../failures.ts';
 import { currentBranch } from './call-sites.ts';
 import { bindToItem, type MapItem, placeInTool } from '../operations/map-items.ts';
 import { MessageOperations } from '../operations/message-operations.ts';
@@ -127,33 +123,6 @@ export function createAgentRuntime(
     onClose: (close) => void services.closers.add(close),
     [AGENT_SERVICES]: services,
   };
-}
-
-/**
- * Converts what a run threw into an `ActivityError`. A handler that passes on the final error of a step is not retried, because it
- * would only get that error again.
- */
-function toActivityError({ error, failed, isMismatch }: Extract<RunEnd, { is: 'threw' }>, rethrown?: RethrownFailure): unknown {
-  try {
-    if (error instanceof ActivityError) return error;
-  } catch {
-    // `instanceof` throws for a revoked proxy.
-  }
-
-  const stored = storedError(error);
-  const retryAfterMs = stored.retryAfterMs ?? failed?.error?.retryAfterMs;
-  const { entry, ...origin } = rethrown ?? {};
-  const isExhausted = entry?.error?.isExhausted === true;
-  const failure: Failure = {
-    error: errorInfo(stored),
-    ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
-    ...(failed === undefined ? origin : { step: failed.name }),
-    ...(isMismatch === undefined ? {} : { isMismatch }),
-    ...(isExhausted && entry.error.isFinal !== true && !isFinal(error) && { isExhausted: true }),
-    ...((failed !== undefined || rethrown === undefined) && showsOutage(error) && { isOutage: true }),
-  };
-  const retryable = !isFinal(error) && !isExhausted;
-  return new ActivityError(errorMessage(error), { retryable, cause: error, data: failure as unknown as Json });
 }
 
 class HandlerRun implements SuspendedRun {
@@ -637,11 +606,6 @@ class HandlerRun implements SuspendedRun {
       return null; // a handler of a plain input may return anything, such as the value of its last expression
     }
   }
-}
-
-/** Ends a run because the host has reloaded or cannot store anything. The run is repeated, and uses up no attempt. */
-function throwInterrupted(error: unknown): never {
-  throw new InterruptedError(`a step could not be stored or read: ${errorMessage(error)}`);
 }
 
 function needsFleet(method: string, part = 'memory'): never {

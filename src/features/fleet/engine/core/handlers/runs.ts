@@ -1,6 +1,6 @@
 /**
  * The runs of handlers, as the flow actor sees them: when a run starts, how its requests are handled, and what its outcome does
- * to its item. A *run* is one activity that calls the handler for an item. An attempt spans several runs if the handler is
+ * to its item (see `completions.ts` and `failed-attempts.ts`). A *run* is one activity that calls the handler for an item. An attempt spans several runs if the handler is
  * suspended in between.
  *
  * - `lines` are the agents' queues, and an item's *lane* is its ordering key.
@@ -12,13 +12,12 @@
  * - A gather runs as a call of `MESH_AGENT`. The agents that it asks (the mesh members) spend from the caller's budget.
  * - Under `perKey` limits a run needs a *permit*, which comes with an *allowance* to spend (see `key-limits.ts`).
  * - A *compensation* is an undo function from `ctx.onAbort`, which runs when an item is cancelled.
- * - A *gated* message is one whose contract has `risk: 'gated'`. It must pass the host's policy gate before it is routed.
  */
 import { assert, type Json, type Millis } from '../../../../../core/kernel/index.ts';
-import type { Activity, Context, ActivityOutcome, FailedAttempt } from '../../../../../core/ports/index.ts';
-import { packTrace, sampledIds } from '../../../../../core/ports/trace-context.ts';
+import type { Activity, Context, ActivityOutcome } from '../../../../../core/ports/index.ts';
+import { sampledIds } from '../../../../../core/ports/trace-context.ts';
 import type { Refusal } from '../../../../../core/protocol/index.ts';
-import { deleteUnhashedState, unhashedPayload } from '../../../../../migrations/features/fleet/engine/core/unhashed-states.ts';
+import { unhashedPayload } from '../../../../../migrations/features/fleet/engine/core/unhashed-states.ts';
 import { OUTPUT_AGENT } from '../approvals.ts';
 import { BREAKER_TABLE, type BreakerStatus } from '../limits/breaker.ts';
 import { Accounting } from '../limits/accounting.ts';
@@ -26,42 +25,30 @@ import { Budgets } from '../limits/budgets.ts';
 import { CanaryReleases } from '../canary-releases.ts';
 import type { Item } from '../items.ts';
 import { poolGroup } from '../limits/key-limits.ts';
-import { reportLateWork, reportLeftovers } from '../reports/leftovers.ts';
+import { reportLateWork } from '../reports/leftovers.ts';
 import type { AgentQueue } from '../limits/agent-queue.ts';
 import { isSystemAgent, MESH_AGENT, WHOLE } from '../plan.ts';
 import { RATE_TABLE } from '../limits/rate.ts';
 import {
   type AgentPayload,
   type Emitted,
-  findUndeclared,
   type RunOutcome,
   shardRequestKey,
   type Completed,
   type Suspended,
 } from './run-payload.ts';
+import { Completions } from './completions.ts';
+import { FailedAttempts } from './failed-attempts.ts';
 import { relayBatch } from './relay.ts';
-import { planRetry } from './retries.ts';
-import { type StateChange, stateOwner, States } from '../state.ts';
-import { EMITTED, errorInfo, type Failure, operationIdentity, type Report, type StoredError } from './steps.ts';
+import { stateOwner, States } from '../state.ts';
+import { EMITTED, type Failure, operationIdentity, type Report } from './steps.ts';
 import { countCrash, isSuspect } from './suspects.ts';
-import { linkToUser, linkState, traceUser } from '../retention/user-index.ts';
+import { traceUser } from '../retention/user-index.ts';
 import { addToThread, applyWrite, discardStream } from '../reports/views.ts';
-import { inheritedOptions, type Workload } from '../workload.ts';
-import { encodeSession, pickUser, withUser } from '../users.ts';
+import type { Workload } from '../workload.ts';
 import { hasThreads } from '../threads.ts';
 import type { ColdEffects } from '../tables.ts';
-import { COUNT_TABLE } from '../reports/status.ts';
 
-/** The failure reasons that count against a canary. A halt or a policy denial does not. */
-const CANARY_FAULT_REASONS: ReadonlySet<string> = new Set(['unavailable', 'timed-out', 'invalid']);
-/** Why a person's question has ended without an answer, by the name of the error that its handler throws. */
-const UNANSWERED: ReadonlyMap<string | undefined, string> = new Map([
-  ['DeclinedError', 'declined'],
-  ['ExpiredError', 'expired'],
-]);
-const TRIES_DETAILED = 16; // an item's record lists its failed attempts, and has to stay small
-const TRIES_LISTED = 1_000;
-const AUDITED_TYPES_MAX = 256;
 const BREAKER_ERROR_CHARS_MAX = 500;
 /**
  * A timer whose only purpose is to give the actor another input, after which waiting operations are checked against the budgets.
@@ -73,18 +60,13 @@ export class HandlerRuns {
   readonly budgets: Budgets;
   readonly accounting: Accounting;
   readonly states: States = new States();
+  readonly completions: Completions;
   /** By agent: the breakers that are open. */
   readonly breakers: Map<string, BreakerStatus> = new Map();
   /** Set when the flow is closing, so that no more handlers start. */
   isStopped = false;
-  /**
-   * Counts the gated messages that were emitted. Until the host's next turn such a message is in no queue, although it is
-   * unfinished work.
-   */
-  gatedSent = 0;
   readonly #workload: Workload;
-  /** The shards with instances, by the names of their scalers. */
-  readonly #scaledShards: ReadonlyMap<string, string>;
+  readonly #failures: FailedAttempts;
   /** Items whose run began before the actor was loaded. The host restarts their activities, which do not call the handler. */
   readonly #startedBeforeLoad = new Set<Item>();
   /** How the previous process ended. `alone` means that it crashed while only one handler was running. */
@@ -104,9 +86,6 @@ export class HandlerRuns {
   constructor(work: Workload) {
     const { agents, budget = null } = work.options;
     this.#workload = work;
-    this.#scaledShards = new Map(
-      agents.flatMap(({ name, instances }) => (instances === undefined ? [] : [[instances.scaler, name] as const])),
-    );
     this.editions = new CanaryReleases(work.lines, work.options.partition !== undefined);
     this.budgets = new Budgets(
       agents.filter(({ name }) => !isSystemAgent(name)),
@@ -114,6 +93,8 @@ export class HandlerRuns {
       work.options.partition?.budgets,
     );
     this.accounting = new Accounting(work, this.budgets);
+    this.completions = new Completions(work, this);
+    this.#failures = new FailedAttempts(work, this.editions);
     work.series.spentBy = (agent) => this.budgets.spentBy(agent);
     work.spending.spentBefore = () => this.budgets.spentBy(WHOLE);
     work.onWithdrawn = ({ key }, out) => this.budgets.release(key, undefined, out);
@@ -329,7 +310,7 @@ export class HandlerRuns {
         return this.#setOverrun(item, report.step);
       case 'pause':
         this.accounting.release(item, report.at, now, out);
-        if (report.error !== undefined) this.#handleStepFailure(item, report, report.error, now, out);
+        if (report.error !== undefined) this.#failures.handleStep(item, report, report.error, now, out);
         return work.waits.pause(item, report, now + report.ms, report.error, out);
 
       // A wait received a signal after it had lost a `Promise.race`, and gives the signal back.
@@ -458,12 +439,12 @@ export class HandlerRuns {
     // If the actor was reloaded during the run, it has lost the messages that the run sent in advance (`staged`). The outcome is
     // then usable only if the handler completed (it has `said`) and staged nothing. A run of `OUTPUT_AGENT` is never usable then,
     // because its output is published from the message in memory. A scaler's message is applied from memory too.
-    const needsMessage = record.agent === OUTPUT_AGENT || this.#scaledShards.has(record.agent);
+    const needsMessage = record.agent === OUTPUT_AGENT || this.completions.isScaler(record.agent);
     const isSelfContained = value !== null && 'said' in value && value.staged === undefined && !needsMessage;
     if (value !== null && ('interrupted' in value || (wasInherited && !isSelfContained))) {
       if (!mayHaveRunOnce || 'interrupted' in value) return this.#handleInterruption(item, context, out);
       queue.end(key, 'unclear', now);
-      return this.#handleFailure(
+      return this.#failures.handle(
         item,
         { reason: 'unavailable', detail: 'the host reloaded while it was running' },
         true,
@@ -475,7 +456,7 @@ export class HandlerRuns {
 
     if (outcome.status !== 'refused' && outcome.status !== 'cancelled') record.crashes = undefined;
     const failAttempt = (refusal: Refusal, isFinal = false): void =>
-      this.#handleFailure(item, refusal, isFinal || mayHaveRunOnce, context, out);
+      this.#failures.handle(item, refusal, isFinal || mayHaveRunOnce, context, out);
     // A failing canary must not open the breaker for the stable version.
     const failureResult = this.editions.isTrial(item) ? 'unclear' : 'failed';
 
@@ -490,10 +471,10 @@ export class HandlerRuns {
         const done = value as Completed;
         if (record.compensating === true) return this.#finishCompensation(item, done, context, out);
         const emitted = staged.length === 0 ? done.said : [...staged, ...done.said];
-        const problem = this.#findInvalid(item, emitted, done);
+        const problem = this.completions.findInvalid(item, emitted, done);
         queue.end(key, problem === null ? 'worked' : failureResult, now);
         return problem === null
-          ? this.#complete(item, emitted, done, context, out)
+          ? this.completions.complete(item, emitted, done, context, out)
           : failAttempt({ reason: 'invalid', detail: problem });
       }
 
@@ -557,19 +538,12 @@ export class HandlerRuns {
   #checkpoint(item: Item, report: Extract<Report, { do: 'checkpoint' }>, now: Millis, out: ColdEffects): void {
     const { record, id } = item;
     const { agent } = record;
-    this.#changeState(item, report.state, report.parts, out);
+    this.completions.changeState(item, report.state, report.parts, out);
     for (const note of report.notes) out.audit({ kind: 'decision', body: { ...note, agent, message: id } });
     // The item has made progress and is no longer a suspect, so other handlers need not wait until its long step has ended.
     record.crashes = undefined;
     this.#workload.suspects.remove(item);
     this.accounting.spend(item.key, report, now, out);
-  }
-
-  #changeState(item: Item, change: StateChange, parts: number, out: ColdEffects): void {
-    const { agent, user } = item.record;
-    const { owner } = stateOwner(agent, this.#workload.laneFor(item));
-    this.states.change(owner, change, parts, out);
-    if (this.#workload.hasUsers || user !== undefined) linkState(owner, user, out);
   }
 
   /** Returns whether all other handlers have to wait, because a suspect must run alone. */
@@ -615,7 +589,7 @@ export class HandlerRuns {
     const refusal = isCrash ? countCrash(item, this.#lastEnd === 'alone', queue.agent.retry.triesMax) : null;
     if (refusal === null) return this.#workload.requeue(item);
     this.#workload.suspects.convict(item);
-    this.#handleFailure(item, refusal, true, context, out);
+    this.#failures.handle(item, refusal, true, context, out);
   }
 
   /**
@@ -638,177 +612,6 @@ export class HandlerRuns {
     work.event(item, 'waiting', { detail: on.join(', ') }, out);
   }
 
-  /** If the item is a message for the scaler of a shard's instances, applies it and returns its result. */
-  #applyScaling({ record, message }: Item, context: Context, out: ColdEffects): Json {
-    const shard = this.#scaledShards.get(record.agent);
-    if (shard === undefined) return null;
-    const turn = { context, out, isOverBudget: this.budgets.isPaused(shard, context.now, out) };
-    return this.#workload.keyLimits.pools.get(poolGroup(shard))!.apply(message!.data, turn);
-  }
-
-  #findInvalid(item: Item, emitted: readonly Emitted[], { state }: Completed): string | null {
-    const work = this.#workload;
-    const { agent } = work.queueFor(item);
-    for (const { type, data } of emitted) {
-      const undeclared = findUndeclared(agent, type);
-      if (undeclared !== null) return undeclared;
-      const contract = work.contracts.get(type)!;
-      if (!contract.check(data)) return `${agent.name} emitted an invalid ${type}: ${contract.explain(data).join('; ')}`;
-    }
-    if (state === undefined || work.laneFor(item) !== item.id) return null;
-    return `${agent.name} set its state for a message without an ordering key: give the contract an orderingKey, or the agent order: 'all'`;
-  }
-
-  /**
-   * Completes an item. The completion, the new state and everything that was emitted go into one transaction. In the ledger
-   * entry, `took` is the input's type and `said` the emitted types.
-   */
-  #complete(item: Item, emitted: readonly Emitted[], done: Completed, context: Context, out: ColdEffects): void {
-    const work = this.#workload;
-    const { now } = context;
-    const { address, until } = work.options;
-    const { agent, correlation, edition, type: inputType, from, at } = item.record;
-
-    this.editions.judge(item, now - from, true, now, out);
-    if (done.state !== undefined) {
-      this.#changeState(item, done.state, deleteUnhashedState(agent, work.laneFor(item), done, out), out);
-    }
-
-    const emittedTypes = emitted.slice(0, AUDITED_TYPES_MAX).map(({ type }) => type);
-    const { trace } = item;
-    const ids = sampledIds(trace);
-    const body: Record<string, Json> = {
-      agent,
-      took: inputType,
-      message: item.id,
-      said: emittedTypes,
-      tries: item.failures + 1,
-      ...ids,
-    };
-    if (emitted.length > emittedTypes.length) body['said_count'] = emitted.length;
-    if (edition !== undefined) body['edition'] = edition;
-    if (item.record.instance !== undefined) body['instance'] = item.record.instance;
-    if (item.record.usage !== undefined) body['usage'] = item.record.usage;
-    if (done.steps !== undefined) body['steps'] = done.steps;
-    if (done.results !== undefined) body['results'] = done.results;
-    out.audit({ kind: 'decision', body });
-
-    if (done.leftovers !== undefined) reportLeftovers(work, item, done.leftovers, now, out);
-    work.event(item, 'completed', {}, out);
-    if (agent === OUTPUT_AGENT) work.publish(item.message!, out);
-    work.finish(item, { value: this.#applyScaling(item, context, out) ?? done.result ?? null }, context, out);
-
-    const source = work.agentAddress(agent);
-    for (const { type, data, held, workId, ttl } of emitted) {
-      const contract = work.contracts.get(type)!;
-      // A gated message goes to the host's policy gate, which allows it, trims it or makes it a dead letter. If it passes, it
-      // comes back to this actor.
-      if (contract.risk === 'gated') {
-        this.gatedSent += 1;
-        const { user } = withUser({ data, correlation, ...pickUser(item.record) }, contract);
-        if (user !== undefined && user !== item.record.user) linkToUser(user, 'cause', item.id, out);
-        work.partition?.spans.linger(correlation, now, out);
-        const traceparent = packTrace(trace);
-        const about = { correlation, causation: correlation, traceparent, session: encodeSession(item.record.user, workId, ttl) };
-        out.send({ contract, data, audience: address, subject: agent, ...about });
-      } else {
-        const message = {
-          id: context.nextId(),
-          type,
-          data,
-          source,
-          time: now,
-          correlation,
-          causation: item.id,
-          approvals: [],
-          ...trace,
-          ...pickUser(item.record),
-          ...(workId !== undefined && { workId }),
-        };
-        let options = inheritedOptions(item);
-        if (ttl !== undefined) options = { ...options, ttl };
-        if (!isSystemAgent(agent) && work.emittedKeys.keyFor(message) !== undefined) {
-          options = { ...options, mayBeDuplicate: true };
-        }
-        work.route(message, { from: agent, isHeld: held === true, options }, context, out);
-      }
-
-      // A message of the contract `until` ends the flow's end-to-end latency, which began when the input arrived.
-      const input = type === until?.type ? work.followed.get(correlation) : undefined;
-      if (input !== undefined) this.#recordLatency(WHOLE, Math.max(0, now - input.at), out);
-    }
-
-    const latency = Math.max(0, now - at); // the clock may have been set back since an earlier incarnation accepted the message
-    work.series.completed(agent, latency, now, out);
-    this.#recordLatency(agent, latency, out);
-  }
-
-  /**
-   * Handles a failed attempt: schedules a retry, falls back from the canary to the stable version, or fails the item permanently.
-   * `isFinal` forbids a retry.
-   */
-  #handleFailure(item: Item, refusal: Refusal, isFinal: boolean, context: Context, out: ColdEffects): void {
-    const work = this.#workload;
-    const { now } = context;
-    const { record } = item;
-    const { agent } = work.queueFor(item);
-    const { error, step } = record.failure ?? {};
-    // A question that a person has declined, or that has expired, is no fault, and needs no dead letter.
-    const unanswered = agent.person === undefined ? undefined : UNANSWERED.get(error?.name);
-    if (unanswered !== undefined) {
-      out.audit({ kind: 'decision', body: { message: item.id, cancelled: 1, unanswered } });
-      work.event(item, 'cancelled', { detail: unanswered }, out);
-      return work.finish(item, { error: { kind: 'failed', reason: unanswered, message: refusal.detail } }, context, out);
-    }
-    const retry = isFinal ? null : planRetry(item, agent, context);
-    const isLast = retry?.ok !== true;
-    const isFault = CANARY_FAULT_REASONS.has(refusal.reason);
-    this.#countFailure(agent.name, now, out);
-    if (isFault) this.editions.judge(item, null, isLast, now, out);
-    const fallsBack = isLast && isFault && this.editions.isTrial(item) && agent.kind !== 'once' && record.cancelled === undefined;
-    // A shard may hand the request to another one if it, or one of its steps, has only run out of attempts.
-    const mayReassign = agent.isShard === true && agent.kind !== 'once' && (!isFinal || record.failure?.isExhausted === true);
-    if (isLast && !fallsBack) return work.recovery.failPermanently(item, refusal, context, out, mayReassign);
-    const about = { agent: agent.name, took: record.type, message: item.id, attempt: item.failures + 1 };
-    const ids = sampledIds(item.trace);
-    out.audit({
-      kind: 'decision',
-      body: { ...about, failed: refusal.reason, detail: refusal.detail, ...ids, ...(error && { error }) },
-    });
-    work.event(item, 'failed', { detail: refusal.detail, error, step }, out);
-    record.failure = undefined;
-    listFailure(item, { ...refusal, at: now });
-    record.spends = undefined;
-    record.from = isLast ? now : retry.at;
-    if (!isLast) return out.timer(item.key, retry.at);
-    // The canary has failed for good, so the stable version takes the item over.
-    record.returned = true;
-    work.requeue(item);
-  }
-
-  /** Handles a failed attempt of a step that is retried. Without retry options, it counts as a failure of the agent too. */
-  #handleStepFailure(
-    item: Item,
-    report: Extract<Report, { do: 'pause' }>,
-    error: StoredError,
-    now: Millis,
-    out: ColdEffects,
-  ): void {
-    const { record } = item;
-    const { name: step, attempt, hasAgentPolicy } = report;
-    this.#countFailure(record.agent, now, out);
-    this.#workload.event(item, 'failed', { detail: error.message, error: errorInfo(error), step, attempt }, out);
-    if (hasAgentPolicy !== true) return;
-
-    const about = { agent: record.agent, took: record.type, message: item.id, step, attempt: attempt ?? 1 };
-    const failure = { failed: 'unavailable', detail: error.message, error: errorInfo(error) };
-    out.audit({ kind: 'decision', body: { ...about, ...failure, ...sampledIds(item.trace) } });
-    this.editions.judge(item, null, false, now, out);
-    listFailure(item, { reason: 'unavailable', detail: error.message, at: now });
-    record.stepFailures = (record.stepFailures ?? 0) + 1;
-    item.stepError = error.message;
-  }
-
   #setOverrun(item: Item, step: string | undefined): void {
     const { record } = item;
     if (record.overrun === step) return;
@@ -816,31 +619,9 @@ export class HandlerRuns {
     record.overrun = step;
     this.#workload.items.save(item);
   }
-
-  #countFailure(agent: string, now: Millis, out: ColdEffects): void {
-    this.#workload.series.advance(agent, now, out);
-    out.put(COUNT_TABLE, agent, this.#workload.counters.add(agent, 'failed'));
-  }
-
-  #recordLatency(name: string, ms: number, out: ColdEffects): void {
-    out.put(COUNT_TABLE, name, this.#workload.counters.done(name, ms));
-    out.measure(`skein_flow_ms{class="${name}"}`, ms);
-  }
 }
 
 /** Whether the item is cancelled, and has not begun to compensate. */
 function isStopping({ record }: Item): boolean {
   return record.cancelled === true && record.compensating === undefined;
-}
-
-/** Adds a failed attempt to the item's record. Only the first and the latest attempts keep their details. */
-function listFailure({ record }: Item, failure: FailedAttempt): void {
-  const tries = [...record.tries, failure];
-  const agedIndex = tries.length - 1 - TRIES_DETAILED;
-  if (agedIndex >= TRIES_DETAILED / 2) tries[agedIndex] = { ...tries[agedIndex]!, detail: '' };
-  if (tries.length > TRIES_LISTED) {
-    tries.splice(TRIES_DETAILED, 1);
-    record.unlisted = (record.unlisted ?? 0) + 1;
-  }
-  record.tries = tries;
 }
