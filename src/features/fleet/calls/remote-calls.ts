@@ -7,7 +7,7 @@ import { CALL_AGENT } from '../engine/core/plan.ts';
 import { agent } from '../engine/definition/agent.ts';
 import type { Agent, AgentContext } from '../engine/index.ts';
 import { type Caller, callerFromContext } from '../memory/context-methods.ts';
-import { withGivenData } from '../engine/storage/data-hash.ts';
+import { parseGivenData } from '../engine/storage/data-hash.ts';
 import { withWork } from '../engine/execution/work-ids.ts';
 
 /** How long a shard may take to answer. */
@@ -48,16 +48,19 @@ export function callMethods(
       isRemote(contract)
         ? unwrap(
             contract,
-            await call(withWork(RemoteCall, { carries: contract }), withGivenData(accept(contract, data), wrap(contract, data))),
+            await call(
+              withWork(RemoteCall, { carries: contract }),
+              parseGivenData(wrap(contract, data), () => accept(contract, data)),
+            ),
           )
         : call(contract, data),
     async callAll(contract, requests, options) {
       if (!isRemote(contract) || !Array.isArray(requests)) return callAll(contract, requests, options);
       const results = await callAll(
         withWork(RemoteCall, { carries: contract }),
-        withGivenData(
-          requests.map((data) => accept(contract, data)),
+        parseGivenData(
           requests.map((data) => wrap(contract, data)),
+          () => requests.map((data) => accept(contract, data)),
         ),
         options,
       );

@@ -23,7 +23,7 @@ export type {
 } from './definition/context.ts';
 export type { Backoff } from './definition/retry-options.ts';
 export { decodeValue, encodeValue, readableValue, toStorable } from './storage/values.ts';
-export { withGivenData } from './storage/data-hash.ts';
+export { parseGivenData } from './storage/data-hash.ts';
 export { missingFields, readCurrentState, type StateDefinition } from './storage/handler-state.ts';
 export { someErrorClasses } from './failures.ts';
 export type {

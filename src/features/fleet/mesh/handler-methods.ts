@@ -19,7 +19,7 @@ import { handlerOperationId } from '../names.ts';
 import { ACT_RULES, CASCADE_RULES } from './requests.ts';
 import type { ActResult, CascadeResult } from './types.ts';
 import type { MeshDelegateResult } from './verb-types.ts';
-import { withGivenData } from '../engine/storage/data-hash.ts';
+import { parseGivenData } from '../engine/storage/data-hash.ts';
 import { withWork, WORK_KEY_PREFIX } from '../engine/execution/work-ids.ts';
 
 /**
@@ -104,7 +104,7 @@ export function meshMethods({ call, message }: AgentContext, caller: string): Pi
       const options = 'at' in given && given.at instanceof Date ? { ...given, at: given.at.getTime() } : given;
       if (kind === 'gather') gatheredContracts.set(`${caller} ${type}`, contract);
       const request = { kind, type, data: payload, options, agent: caller, message: message.id };
-      const parsed = withGivenData({ ...request, data: acceptPayload(payload, type, contract) }, request);
+      const parsed = parseGivenData(request, () => ({ ...request, data: acceptPayload(payload, type, contract) }));
       const result = await call(withWork(MeshCall, { carries: contract }), parsed);
       // Validate again, because a gather that was resumed in a new process did not have the contract.
       for (const { value, member } of (result as Partial<GatherResult> | null)?.answers ?? []) {

@@ -119,11 +119,7 @@ describe('stored state', () => {
 
 describe('a call that was stored before a deploy', () => {
   /** Each version has the schemas of the call's `data` and `result`, and what the handler `sends`. */
-  async function deploy(
-    before,
-    after,
-    { call = (ctx, Quote, data) => ctx.call(Quote, data), between = (_home) => {}, strictReplay } = {},
-  ) {
+  async function deploy(before, after, { call = (ctx, Quote, data) => ctx.call(Quote, data), between = (_home) => {} } = {}) {
     const { open, home } = flowHome();
     const start = ({ data = z.any(), result = z.any(), sends = {} }) => {
       const Quote = defineContract('quote', data, { result });
@@ -132,7 +128,7 @@ describe('a call that was stored before a deploy', () => {
         await ctx.waitForSignal('go');
         return quote;
       };
-      return open({ agents: [work(handler), agent('quote', { offers: [Quote] }, () => ({ usd: 4 }))], strictReplay });
+      return open({ agents: [work(handler), agent('quote', { offers: [Quote] }, () => ({ usd: 4 }))] });
     };
     const first = await start(before);
     const { id } = await first.send(Job, null);
@@ -172,18 +168,31 @@ describe('a call that was stored before a deploy', () => {
   it.each([
     ['random', () => crypto.randomUUID()],
     ['time', () => new Date().toISOString()],
+    ['clock', Date.now],
   ])('continues if an earlier release stored it with a %s default', async (_, fill) => {
-    const data = Item.extend({ id: z.string().default(fill) });
+    const data = Item.extend({ id: z.any().default(fill) });
     expect(await deploy({ data, sends }, {}, { between: shorten })).toEqual({ usd: 4 });
   });
 
+  it('continues on another day if an earlier release stored it with the date as a default', async () => {
+    let daysLater = 0;
+    const data = Item.extend({ day: z.number().default(() => Math.floor(Date.now() / 86_400_000) + daysLater) });
+    const between = (home) => {
+      shorten(home);
+      daysLater = 1;
+    };
+    expect(await deploy({ data, sends }, {}, { between })).toEqual({ usd: 4 });
+  });
+
   it.each([
-    ['no default applies', { count: 1 }, undefined],
-    ['the fleet sets strictReplay', {}, true],
-  ])('fails the message for other data than an earlier release stored, if %s', async (_, fields, strictReplay) => {
+    ['no default applies', { count: 1 }, Item, undefined],
+    ['a constant default applies', {}, Item, undefined],
+    ['a constant default applies to a callAll', {}, Item, callAll],
+    ['the contract has gained a constant default', {}, Priced, undefined],
+  ])('fails the message for other data than an earlier release stored, if %s', async (_, fields, data, call) => {
     const before = { data: Item, sends: { ...sends, ...fields } };
-    const after = { sends: { item: 'laptop', ...fields } };
-    expect(await deploy(before, after, { between: shorten, strictReplay })).toContain('with other data than it was stored with');
+    const after = { data, sends: { item: 'laptop', ...fields } };
+    expect(await deploy(before, after, { between: shorten, call })).toContain('with other data than it was stored with');
   });
 
   it('fails the message for another value if the contract has gained its first default', async () => {

@@ -3,15 +3,12 @@
  * have called it. A simulation adds further comparisons through `ReplayObserver`.
  */
 import { type Json, NonDeterminismError } from '../../../../core/kernel/index.ts';
-import { mayDifferByDefault } from '../../../../migrations/features/fleet/engine/hashed-defaults.ts';
 import type { AgentContext } from '../definition/context.ts';
 import type { AgentPayload, EndedEntry, Ending, FlowAgent, LoggedOperation } from '../core/index.ts';
 import { type ErrorClass, errorFrom } from '../failures.ts';
 import { hashData, matchesHash } from '../storage/data-hash.ts';
 import type { ActiveRun, StartedOperation } from './execution-types.ts';
 import { callerLocation } from '../source-location.ts';
-
-export { withGivenData } from '../storage/data-hash.ts';
 
 /** How a flow checks replays, and rebuilds stored errors. */
 export interface ReplayRules {
@@ -39,7 +36,7 @@ export function replayRules({ flow, io }: { flow: { replayRules: ReplayRules } |
  */
 export function callFailure(execution: ActiveRun, ending: Ending): Error {
   const error = errorFrom(ending.error!);
-  // A handler that has already gone on from this failure, or is only being replayed, has to take the same path again.
+  // A handler that has already continued after this failure, or is only being replayed, has to take the same path again.
   if (ending.error!.fields?.['isMismatch'] !== true || execution.isBehindLog || execution.isReplaying) return error;
 
   // A retry repeats the failed operations that the handler has not received.
@@ -97,11 +94,10 @@ export class ReplayCheck {
     if (logged?.dataHash === undefined || !(isSent || logged.parts !== undefined)) return null;
     if (logged.kind !== started.kind || logged.name !== started.name) return null;
     if (matchesHash(subject as Json, idempotencyKey, logged.dataHash)) return null;
-    const isStrict = this.#rules.strictReplay ?? !mayDifferByDefault(subject as Json, logged.dataHash);
-    return this.#report(started, isStrict);
+    return this.#report(started);
   }
 
-  #report({ kind, name }: StartedOperation, isStrict: boolean): Error | null {
+  #report({ kind, name }: StartedOperation): Error | null {
     const { plan, handler, payload } = this.#run;
     const location = callerLocation();
     const operation = kind === 'step' ? JSON.stringify(name) : `${kind} ${JSON.stringify(name)}`;
@@ -110,7 +106,7 @@ export class ReplayCheck {
 
     this.#rules.observer?.onDifference(`${problem}; ${advice}`);
     // A cancelled message is replayed only to find its compensations, which have to run in any case.
-    if (isStrict && payload.compensating !== true) {
+    if (this.#rules.strictReplay !== false && payload.compensating !== true) {
       return new NonDeterminismError(
         `NonDeterminismError: ${problem}; ${advice}, and retry the dead letter, with --from ${JSON.stringify(name)} to send the new data`,
       );

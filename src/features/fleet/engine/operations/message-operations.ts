@@ -8,13 +8,14 @@ import { signalSender } from '../client/chosen-ids.ts';
 import { CALLBACK_PREFIX, type Ending, type MessageRequest, namedUser } from '../core/index.ts';
 import type { BeginOperation } from '../execution/execution-types.ts';
 import type { Execution } from '../execution/execution.ts';
-import { callFailure, withGivenData } from '../execution/replay-check.ts';
+import { callFailure } from '../execution/replay-check.ts';
+import { parseGivenData } from '../storage/data-hash.ts';
 import { asFinal } from '../failures.ts';
 import { aName, type Operations } from './operations.ts';
 import { acceptPayload, loadPayload, parseStoredResult, staysInline, storePayload } from '../storage/payloads.ts';
 import type { RunEnvironment } from '../execution/run-environment.ts';
 import { aMessageId, deriveMessageId } from '../client/send-options.ts';
-import { encodeValue } from '../storage/values.ts';
+import { encodeValue, readableValue } from '../storage/values.ts';
 
 export class MessageOperations {
   readonly #execution: Execution;
@@ -42,14 +43,16 @@ export class MessageOperations {
     if (contract?.risk === 'gated') refuse(`sendSignal: ${name} is gated, and a signal does not pass the gate: emit it instead`);
 
     const description = `the signal ${name}`;
-    const accepted = contract === null ? data : acceptPayload(data, description, contract);
-    const value = encodeValue(accepted, description);
+    const accept = (): unknown => (contract === null ? data : acceptPayload(data, description, contract));
+    const parse = (): { to: string; value: Json } => ({ to, value: encodeValue(accept(), description) });
+    const subject = contract === null ? parse() : parseGivenData({ to, value: data }, parse);
+    const { value } = subject;
     const user = this.#user;
-    const sender = (): string | undefined => (contract === null ? signalSender(name, data) : namedUser(contract, accepted));
+    const sender = (): string | undefined =>
+      contract === null ? signalSender(name, data) : namedUser(contract, readableValue(value));
     const stem = (scope?: string): string => deriveMessageId(to, 0, scope).slice(0, -2);
     const target = { ...(isId(to) && { id: to }), stem: stem(), ...(user !== undefined && { userStem: stem(user) }) };
 
-    const subject = contract === null ? { to, value } : withGivenData({ to, value }, { to, value: data });
     return this.#start(`signal ${name}`, subject, () => {
       const { flow, blobs } = this.#environment();
       const barred = flow?.findBarred(name, value) ?? [];

@@ -41,7 +41,8 @@ import { InvalidSignal } from '../execution/execution-results.ts';
 import { asFinal, errorFrom } from '../failures.ts';
 import type { MapItem } from './map-items.ts';
 import { startMap } from './map.ts';
-import { callFailure, withGivenData } from '../execution/replay-check.ts';
+import { callFailure } from '../execution/replay-check.ts';
+import { parseGivenData } from '../storage/data-hash.ts';
 import { acceptPayload, loadPayload, parseStoredResult, staysInline, storePayload } from '../storage/payloads.ts';
 import { startRace } from './race.ts';
 import { somePauses, aLimit, aTimeLimit, timeLimit } from '../definition/retry-options.ts';
@@ -266,7 +267,7 @@ export class Operations {
     this.#checkCall('start', contract);
     const { type } = contract;
     const description = `the ${type} of a start`;
-    const copy = acceptPayload(data, description, contract);
+    const copy = parseGivenData(data, () => acceptPayload(data, description, contract));
     const delivery = acceptDeliveryOptions(given);
     const workId = this.#causedWork?.next('start', contract, [copy])[0];
 
@@ -285,7 +286,7 @@ export class Operations {
       return { id };
     };
 
-    return execution.start('step', `start ${type}`, begin, decode, { subject: withGivenData(copy, data) });
+    return execution.start('step', `start ${type}`, begin, decode, { subject: copy });
   }
 
   /**
@@ -386,7 +387,9 @@ export class Operations {
   ): Promise<unknown> {
     const { execution, environment } = this.#options;
     const description = `the ${contract.type} of a call`;
-    const copies = Array.from(list, (data) => acceptPayload(data, description, contract));
+    const accept = (data: unknown): Json => acceptPayload(data, description, contract);
+    const copies =
+      kind === 'call' ? [parseGivenData(list[0], () => accept(list[0]))] : parseGivenData(list, () => Array.from(list, accept));
     // An action or gather is a call with the wrapper contract `MESH_TYPE`. Name the operation after the request inside it.
     const meshRequest =
       contract.type === MESH_TYPE
@@ -446,7 +449,7 @@ export class Operations {
       meshRequest === undefined ? contract.type : `${meshRequest.kind} ${meshRequest.type}`,
       begin,
       decodeEnding,
-      { subject: kind === 'call' ? withGivenData(copies[0]!, list[0]) : withGivenData(copies, list) },
+      { subject: kind === 'call' ? copies[0] : copies },
     );
   }
 

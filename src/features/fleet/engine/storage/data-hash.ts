@@ -11,18 +11,26 @@
 import { hash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { copyJson, type Json } from '../../../../core/kernel/index.ts';
+import { matchesHashWithDefaults } from '../../../../migrations/features/fleet/engine/hashed-defaults.ts';
 
 const HASH_CHARS = 8; // 48 bits
 const SECOND_HASH_PREFIX = '=';
 
-const givenData = new WeakMap<object, unknown>();
+/** What a handler gave, and the function that applies the contract to it. */
+interface DataOrigin {
+  readonly given: unknown;
+  readonly parse: () => unknown;
+}
+
+const origins = new WeakMap<object, DataOrigin>();
 
 /**
- * Returns `parsed`, and notes that a contract has made it of `given`. If `given` is itself such a result, its origin is noted.
- * Hash the data before the handler can change what it gave.
+ * Returns the result of `parse`, and notes that a contract has made it of `given`. If `given` is itself such a result, its origin
+ * is noted. Hash the data before the handler can change what it gave.
  */
-export function withGivenData<T>(parsed: T, given: unknown): T {
-  if (typeof parsed === 'object' && parsed !== null) givenData.set(parsed, givenData.get(given as object) ?? given);
+export function parseGivenData<T>(given: unknown, parse: () => T): T {
+  const parsed = parse();
+  if (typeof parsed === 'object' && parsed !== null) origins.set(parsed, origins.get(given as object) ?? { given, parse });
   return parsed;
 }
 
@@ -41,24 +49,22 @@ export function matchesHash(data: Json, salt: string, stored: string): boolean {
     const found = form === undefined ? null : digest(form, salt, omitted);
     return found === stored.slice(0, HASH_CHARS) || found === givenHash;
   };
-  return matches(data) || matches(findGiven(data));
+  if (matches(data) || matches(findGiven(data))) return true;
+
+  const origin = origins.get(data as object);
+  return givenHash === undefined && origin !== undefined && matchesHashWithDefaults(data, origin, matches);
 }
 
 /** What follows a stored hash. */
-export function readNotes(stored: string): { readonly omitted: string[]; readonly givenHash: string | undefined } {
+function readNotes(stored: string): { readonly omitted: string[]; readonly givenHash: string | undefined } {
   const notes = stored.length > HASH_CHARS ? (JSON.parse(stored.slice(HASH_CHARS)) as string[]) : [];
   const last = notes.at(-1)?.startsWith(SECOND_HASH_PREFIX) === true ? notes.pop() : undefined;
   return { omitted: notes, givenHash: last?.slice(SECOND_HASH_PREFIX.length) };
 }
 
-/** Whether the contract has changed what the handler gave, as by filling in a default. */
-export function hasDefaults(data: Json): boolean {
-  return findGiven(data) !== undefined;
-}
-
 /** The data as the handler gave it, if the contract has changed it. */
 function findGiven(data: Json): Json | undefined {
-  const given = givenData.get(data as object);
+  const given = origins.get(data as object)?.given;
   if (given === undefined || isDeepStrictEqual(given, data)) return undefined;
   try {
     return copyJson(given, 'the data');
@@ -73,9 +79,8 @@ function digest(data: Json, salt: string, encryptedFields: readonly string[], om
 
 /** A text that does not depend on the order of fields. Adds to `omitted` the encrypted fields that it finds. */
 function serialize(value: Json, encryptedFields: readonly string[], omitted: Set<string>): string {
-  if (typeof value === 'string')
-  // The store also encrypts such a field in JSON text that is nested in a string.
-  {
+  if (typeof value === 'string') {
+    // The store also encrypts such a field in JSON text that is nested in a string.
     for (const name of encryptedFields) {
       if (value.includes(`${name}"`) || value.includes(`${name}\\`)) {
         omitted.add(name);
