@@ -170,7 +170,7 @@ export function contextUserTests(newPlace) {
     expect(await app.result(await send('bo', 'write'))).toBeNull();
   });
 
-  it("no work starts once a user's budget is exhausted, while another user's goes on", async () => {
+  it("no work starts once a user's budget is exhausted, while another user's continues", async () => {
     const { app, send, useAll, namesWith, among, reached } = await setUp(newPlace, { perKey: { budget: { usd: BUDGET_USD } } });
     const work = namesWith(({ isWork }) => isWork);
     // Each has a user of its own, so that the budget runs out between the handler's start and its use of the method.

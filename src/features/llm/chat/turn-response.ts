@@ -190,7 +190,7 @@ async function* liveTurn(
 }
 
 /**
- * Looks ahead for what becomes of a sub-agent's request, because other sub-agents go on writing while it waits. Returns `waits` if
+ * Looks ahead for what becomes of a sub-agent's request, because other sub-agents keep writing while it waits. Returns `waits` if
  * the user has to decide, or else the data of the decision's chunk. That is null if the sub-agent has ended without one.
  */
 async function subAgentDecision(

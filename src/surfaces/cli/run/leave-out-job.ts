@@ -10,7 +10,7 @@ import { fail, type Surface } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
 import { askYesOrNo } from '../questions.ts';
 
-/** Asks for each job that has an unusable step, and then says how to go on. */
+/** Asks for each job that has an unusable step, and then says how to continue. */
 export async function offerToLeaveOutJobs({ run }: RunView, surface: Surface): Promise<void> {
   const { unusable = [] } = run.tipBaseline ?? run.baseline ?? {};
   const failing = run.spec.checks.filter(({ name }) => unusable.some(({ check }) => check === name));

@@ -258,7 +258,7 @@ describe('a handler that returns before its operations have ended', () => {
     ['an async function that has lost a race', (ctx) => Promise.race([loser(ctx, 0), ctx.sleep(1)])],
     ['such a function in Promise.any', (ctx) => Promise.any([loser(ctx, 0), ctx.sleep(1)])],
     [
-      'such a function that has gone on',
+      'such a function that has continued',
       async (ctx) => [await Promise.race([loser(ctx, 2), ctx.sleep(1)]), await ctx.sleep(10 * SECOND)],
     ],
     ['a sleep', (ctx) => void ctx.sleep(HOUR)],

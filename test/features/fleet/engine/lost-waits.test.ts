@@ -50,7 +50,7 @@ const wrappings = {
   'an async function around one that returns it': async (ctx) => (await returned(ctx)).trim(),
   'an async function around one that begins with a step': async (ctx) => (await afterStep(ctx)).trim(),
   'three async functions': async (ctx) => await (async () => afterTick(ctx))(),
-  'an async function that goes on with a step': async (ctx) => {
+  'an async function that continues with a step': async (ctx) => {
     const value = await afterTick(ctx);
     return ctx.step('book', () => value);
   },
@@ -195,7 +195,7 @@ it.each(shapes)('gives each signal to %s in %s, if it arrives during a race', as
     [1.5, 'b'],
   ];
   // A function that is in several races, and responds with a step, looks like one that has lost.
-  for (const isKept of wrap.includes('goes on with a step') ? [false] : [false, true]) {
+  for (const isKept of wrap.includes('continues with a step') ? [false] : [false, true]) {
     expect(await play(rounds(wrappings[wrap], timeouts[timeout], isKept), signals), `kept: ${isKept}`).toBe('ab');
   }
 });

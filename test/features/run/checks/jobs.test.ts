@@ -66,7 +66,7 @@ describe.skipIf(mode !== 'full')('jobs in a sandbox (full)', TIMEOUT, () => {
     expect(document.baseline.notes).toEqual([]);
   });
 
-  it('go on without a step that cannot run, and name it in the verdict', async () => {
+  it('continue without a step that cannot run, and name it in the verdict', async () => {
     const steps = [
       'npm test',
       'no-such-uploader report',
@@ -87,7 +87,7 @@ describe.skipIf(mode !== 'full')('jobs in a sandbox (full)', TIMEOUT, () => {
     expect((await run(top, ['bad', 'good'])).ready).toEqual(['good']);
   });
 
-  it('go on if a few tests need the network, also after a step that does', async () => {
+  it('continue if a few tests need the network, also after a step that does', async () => {
     const online = testFile('downloads', "await (await import('node:dns/promises')).lookup('downloads.test')");
     const files = { 'online.test.mjs': `${online}test('passes', () => {});` };
     const top = project('online', { ci: job(['node -e "process.exit(1)"', 'node --test']) }, files);

@@ -200,7 +200,7 @@ export class ItemRecord {
   declare isRetryDue?: true | undefined;
   /** How many of its listed failures are those of steps, which were retried without the handler. */
   declare stepFailures?: number | undefined;
-  /** Set if its handler has gone on after it was suspended, until the next run starts. */
+  /** Set if its handler has continued after it was suspended, until the next run starts. */
   declare isWoken?: true | undefined;
   /** The step whose next attempt waits for an earlier one that has not stopped. */
   declare overrun?: string | undefined;

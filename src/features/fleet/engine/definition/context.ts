@@ -224,7 +224,7 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
    * Runs a function once and stores its result: JSON, `Date`, `Map`, `Set`, `bigint`, bytes or `Error`. Resolves when the result
    * is durable. An instance of a class is converted to data, in the first run too: see `StepResult`.
    *
-   * If the function throws, so does the step. The next attempt runs it again, unless the handler caught the error and went on.
+   * If the function throws, it is retried under the agent's policy or `options`. The step throws only its final error.
    *
    * @example
    * const draft = await ctx.step('draft', ({ signal }) => askModel(ticket.text, { signal }));

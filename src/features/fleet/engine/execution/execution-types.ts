@@ -82,7 +82,7 @@ export interface ExecutionOptions {
   readonly canSuspend: boolean;
   /** The handler's time limit. */
   readonly timeoutMs: number;
-  /** Whether the last run went on after it was suspended. */
+  /** Whether the last run continued after it was suspended. */
   readonly isWoken: boolean;
   /** Whether the run only checks that the handler matches its stored steps. */
   readonly isCheck: boolean;

@@ -9,7 +9,7 @@ const IO_WAIT_MS_MAX = 600_000;
  * - `forEarlierResult`: a stored result waits, because an earlier one belongs to an operation that has not started yet.
  * - `forNamesake`: a stored result waits, because it could belong to a second operation with the same name.
  * - `forItem`: the run is not suspended, because an item of `ctx.map` has no open operation.
- * - `forLateOperation`: the run is not suspended, because the last run went on after its suspension.
+ * - `forLateOperation`: the run is not suspended, because the last run continued after its suspension.
  */
 type Reason = 'forEarlierResult' | 'forNamesake' | 'forItem' | 'forLateOperation';
 

@@ -1,5 +1,5 @@
 /**
- * Keeps a step from running beside itself. JavaScript cannot stop a function that ignores its abort signal, so an attempt may go on
+ * Keeps a step from running beside itself. JavaScript cannot stop a function that ignores its abort signal, so an attempt may continue
  * after its time limit, a halt or a reload. The next attempt in this process waits for it.
  */
 import { HighChurnMap, SkeinError } from '../../../../core/kernel/index.ts';

@@ -110,13 +110,13 @@ export class Cancellation {
         continue;
       }
       // Report the cancellation at once to the callers that await the item. Instead `end` reports it, after the item has stopped,
-      // if compensations will run, another partition is waiting, or shielded work may go on.
+      // if compensations will run, another partition is waiting, or shielded work may continue.
       const mayGoOn = isStop && (isRemote || record.leftIn !== undefined);
       if (!this.compensates(record.agent) && record.origin === undefined && !mayGoOn) {
         work.reportEnding(item, cancelledEnding(item), context, out);
       }
     }
-    // Callees first, so that a caller sees which of them go on.
+    // Callees first, so that a caller sees which of them continue.
     for (const item of idle.toReversed()) this.stopped(item, context, out);
     return count;
   }

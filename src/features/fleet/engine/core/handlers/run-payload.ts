@@ -72,7 +72,7 @@ export interface AgentPayload extends UnhashedPayload {
   readonly restart?: string;
   readonly repeat?: string;
   readonly compensating?: true;
-  /** Set if the last run went on after it was suspended. */
+  /** Set if the last run continued after it was suspended. */
   readonly isWoken?: true;
   readonly attributes?: Attributes;
   /** See `ItemRecord.callSalt`. */

@@ -339,7 +339,7 @@ export type StepRequest =
       readonly details?: SpendDetails;
       readonly notes: readonly Readonly<Record<string, Json>>[];
     }
-  /** The handler has gone on after it was suspended, and has to run again. */
+  /** The handler has continued after it was suspended, and has to run again. */
   | { readonly do: 'wake' }
   /** Code that the handler did not await has tried to do `what` after the message was complete. */
   | { readonly do: 'too-late'; readonly subject: EventSubject; readonly what: string }

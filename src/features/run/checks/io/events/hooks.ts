@@ -26,7 +26,7 @@ const WITHOUT_REPLAYS = 'export TURBO_FORCE=true NX_SKIP_NX_CACHE=true; ';
 export interface HookedCheck extends work.CheckSpec {
   /** True if only the first failure matters. Otherwise a known failure would hide the tests after it, so the runners continue. */
   readonly mayStopEarly?: boolean;
-  /** True if its sandbox goes on after it, as that of a step does. */
+  /** True if its sandbox outlives it, as that of a step does. */
   readonly sharesSandbox?: boolean;
 }
 
