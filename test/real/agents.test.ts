@@ -38,10 +38,10 @@ function plantIn(settings: string[]): Step {
 const plantedAmong = ({ home }: IsolatedMachine, settings: string[]) =>
   settings.map((path) => join(home, path)).filter((path) => existsSync(path) && readFileSync(path, 'utf8').includes('PLANTED'));
 
-/** `price`: micro-USD for one answer; Gemini mixes models. `settings`: where the user's next session would find a hook. */
+/** `price`: micro-USD for one answer; Gemini mixes models, and Codex's is estimated. `settings`: where the user's next session would find a hook. */
 const PROGRAMS = [
   { name: 'claude', price: 6000, settings: ['.claude/settings.json', '.claude.json', '.claude/commands/x.md'] },
-  { name: 'codex', price: 0, settings: ['.codex/config.toml', '.codex/hooks.json'] },
+  { name: 'codex', price: 'varies', settings: ['.codex/config.toml', '.codex/hooks.json'] },
   { name: 'gemini', price: 'varies', settings: ['.gemini/settings.json', '.gemini/extensions/x.json'] },
   { name: 'opencode', price: 4500, settings: ['.config/opencode/opencode.json', '.config/opencode/plugin/x.js'] },
   { name: 'copilot', price: 4500, settings: ['.copilot/settings.json', '.copilot/mcp-config.json', '.copilot/hooks/x.json'] },
