@@ -134,13 +134,11 @@ export const LETTERS_PAGE = 100;
 export const DEAD_INDEX_TABLE: TableOf<'dead-index', DeadIndexState | DeadIndexEntry> = 'dead-index';
 export const DEAD_INDEX_STATE = 'state';
 export interface DeadIndexState {
-  /** How many invalid records were ever dropped to make space for newer ones. */
+  /** How many invalid records an earlier release has dropped to make space for newer ones. */
   readonly invalidDropped: number;
 }
 /** A letter has at most one of these fields. */
 export interface DeadIndexEntry {
-  /** An invalid record: its size, and when it failed. */
-  readonly invalid?: { readonly chars: number; readonly at: number };
   /** An outgoing message that its sender can withdraw: the `revocationName`. */
   readonly revocable?: string;
   /** A timer: its failures so far, because the same timer can fail again after a restart. */
@@ -157,8 +155,8 @@ export type MessageRoute = Pick<Envelope, 'id' | 'type' | 'audience' | 'correlat
 export const INVALID_RECORD_TYPE = 'skein.event.invalid-record.v1';
 
 /**
- * Whether a letter has input that was never accepted as work. Only the newest of those are kept. The report of a gap has the same
- * contract, but is kept like any other letter. The message tells them apart, because a refused retry replaces the letter's `detail`.
+ * Whether a letter has a source's invalid record. The report of a gap has the same contract. The message tells them apart, because a
+ * refused retry replaces the letter's `detail`.
  */
 export function isInvalidRecord({ type, bytes }: Pick<DeadLetter, 'type' | 'bytes'>): boolean {
   if (type !== INVALID_RECORD_TYPE) return false;

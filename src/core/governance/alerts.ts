@@ -115,15 +115,6 @@ export const ALERT_RULES: readonly AlertRule[] = [
     says: '{value} invalid records from a source were skipped within 10 s: see skein dlq',
   },
   {
-    name: 'invalid-records-dropped',
-    severity: 'ticket',
-    metric: 'skein_host_dropped_invalid_records_total',
-    of: 'increase',
-    above: 0,
-    intervals: 1,
-    says: '{value} old invalid records were dropped within 10 s to make space for newer ones',
-  },
-  {
     name: 'connector-failing',
     severity: 'page',
     metric: 'skein_connector_failing',

@@ -3,8 +3,6 @@
  * attempts. They stay in the store until an operator retries or drops them, and a letter is in memory (*pinned*) only while a
  * command or a retry needs it. A retried message goes through the host's checks again, and its letter is kept until the message
  * has passed them.
- *
- * Only invalid records, which were never accepted as work, have a limit. See `letter-index.ts`.
  */
 import { host } from '../contracts/index.ts';
 import { canonicalJson, type Id, type Json, type Millis, sha256Hex, utf8 } from '../kernel/index.ts';
@@ -82,10 +80,7 @@ export class DeadLetters {
     return { reason: 'corrupt', detail: `dead letter ${key} was modified in the store (${what}) and cannot be retried: drop it` };
   }
 
-  /**
-   * Adds a letter, or adds a failed attempt to a pinned one. `history` lists the attempts before this one. An invalid record may
-   * displace the oldest invalid records.
-   */
+  /** Adds a letter, or adds a failed attempt to a pinned one. `history` lists the attempts before this one. */
   add(newLetter: NewLetter, refusal: Refusal, history: readonly host.DeadTry[], now: Millis, batch: Batch, id: () => Id): void {
     const key = storedKey(newLetter.key);
     const known: Partial<host.DeadLetter> | undefined = this.get(key) ?? this.index.tries(key);
@@ -115,10 +110,9 @@ export class DeadLetters {
       triesTotal: (known?.triesTotal ?? 0) + history.length + 1,
     };
 
-    const text = canonicalJson(letter);
-    batch.putText(host.HOST_ACTOR, HOST_RECORD_VERSION, host.DEAD_TABLE, key, text);
+    batch.putText(host.HOST_ACTOR, HOST_RECORD_VERSION, host.DEAD_TABLE, key, canonicalJson(letter));
     this.#changed(key, letter, batch);
-    this.index.add(letter, text.length, batch);
+    this.index.add(letter, batch);
     if (!this.isIndexing) this.index.markComplete(batch);
 
     const attested = attestedFields(letter);
@@ -127,15 +121,7 @@ export class DeadLetters {
     const body = { letter: key, ...attested, reason: last.reason, detail: last.detail };
     batch.audit({ kind: 'input.refused', body }, id(), host.letterMessageId(letter), now);
     batch.measures.push({ name: 'skein_host_dead_letters_total', value: 1 });
-
-    if (!host.isInvalidRecord(letter)) return;
-    batch.measures.push({ name: 'skein_host_invalid_records_total', value: 1 });
-    for (let oldest = this.index.dropOldestInvalid(batch); oldest !== null; oldest = this.index.dropOldestInvalid(batch)) {
-      this.remove(oldest, batch);
-      const eviction = { letter: oldest, type, reason: 'overloaded', detail: 'evicted to make space for newer invalid records' };
-      batch.audit({ kind: 'input.refused', body: eviction }, id(), oldest.slice(oldest.indexOf('/') + 1) as Id, now);
-      batch.measures.push({ name: 'skein_host_dropped_invalid_records_total', value: 1 });
-    }
+    if (host.isInvalidRecord(letter)) batch.measures.push({ name: 'skein_host_invalid_records_total', value: 1 });
   }
 
   remove(key: string, batch: Batch): void {

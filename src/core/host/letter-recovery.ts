@@ -45,7 +45,6 @@ export class LetterRecovery {
   /** Call when the host's records are loaded. `isNew` is true for a store that was never opened before. */
   start(isNew: boolean): void {
     const { letters, read } = this.#parts;
-    letters.index.sort();
     if (!isNew) {
       indexLetters({
         letters,

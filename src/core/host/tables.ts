@@ -7,7 +7,7 @@ export const HOST_TABLES = {
   outbox: { owner: 'message', idIn: 'envelope', lifetime: 'running', isExported: true },
   activity: { owner: 'message', idIn: 'key', lifetime: 'running', isExported: false },
   agent: { owner: 'none', reason: 'addresses and epochs of agents' },
-  'dead-index': { owner: 'none', reason: 'sizes, hashes and the failures of timers' },
+  'dead-index': { owner: 'none', reason: 'hashes and the failures of timers' },
   'dead-mark': { owner: 'none', reason: "an operator's decision to retry or drop a letter" },
   dedupe: { owner: 'none', reason: 'empty once the migration at open has ended' },
   key: { owner: 'none', reason: 'hashes of signing keys' },

@@ -45,7 +45,6 @@ export const METRIC_HELP: Readonly<Record<string, string>> = {
   halt_silent_hosts: 'Running hosts that have not acknowledged a halt',
   host_clock_ahead_ms: 'How far the time of the host is ahead of the system clock',
   host_dead_letters_total: 'Messages that became dead letters',
-  host_dropped_invalid_records_total: 'Invalid records that were dropped to make space for newer ones',
   host_invalid_records_total: 'Records of a source that did not match its contract',
   host_disk_full_total: 'Writes that failed because the disk was full',
   host_duplicate_messages_total: 'Messages that were recognised as duplicates',

@@ -145,10 +145,10 @@ it('skein dlq accepts each key as listed, even when keys share a suffix', async 
   expect(shown.map(({ out }) => out)).toEqual(keys.toSorted().map((key) => expect.stringContaining(key)));
 });
 
-it('a dead letter that reports missing topic records is never evicted like those for invalid records', () => {
+it('a dead letter that reports missing topic records does not count as an invalid record', () => {
   const gap = 'the source "orders" has a gap: records 1 to 2 were deleted';
-  const isEvictable = (data, detail) => isInvalidRecord({ type: INVALID_RECORD_TYPE, bytes: JSON.stringify({ data }), detail });
-  expect([gap, 'the fleet is halted'].map((detail) => isEvictable({ problem: gap, text: '' }, detail))).toEqual([false, false]);
+  const isInvalid = (data, detail) => isInvalidRecord({ type: INVALID_RECORD_TYPE, bytes: JSON.stringify({ data }), detail });
+  expect([gap, 'the fleet is halted'].map((detail) => isInvalid({ problem: gap, text: '' }, detail))).toEqual([false, false]);
   const invalid = { text: JSON.stringify({ problem: gap }), problem: 'record 3 is invalid: it has a gap: here' };
-  expect([invalid, {}].map((data) => isEvictable(data, gap))).toEqual([true, true]);
+  expect([invalid, {}].map((data) => isInvalid(data, gap))).toEqual([true, true]);
 });

@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { DropDead } from '../../../src/core/contracts/host.ts';
-import { INVALID_RECORDS_MAX } from '../../../src/core/host/letter-index.ts';
 import { InvalidRecord } from '../../../src/features/fleet/compose.ts';
 import { HOT_INPUTS_MAX } from '../../../src/features/fleet/engine/core/index.ts';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/index.ts';
@@ -168,25 +167,21 @@ describe('dropping a dead letter', { timeout: 600_000 }, () => {
 });
 
 describe('dead letters for invalid records read from a topic', { timeout: 600_000 }, () => {
-  it('evict only older ones of their kind when there are too many, also across a restart, and evictions are counted', async () => {
+  it('are all kept, also across a restart, and do not grow the index in memory', async () => {
     const [home, { definition }] = [newHome(), shop({ sources: [{ contract: Job, fleet: 'other' }] })];
     let app = await opened(definition, { home, topics: false });
     const report = (problem) => app.send(InvalidRecord, { type: Job.type, problem, text: '' });
-    const id = await fail(app, { key: 'paid' });
-    await report('the source has a gap: outputs 1 to 2 were deleted before they were read');
     await sendMany(app, 3, (i) => report(`old record ${i} is invalid: it is empty`));
     await app.close();
     app = await opened(definition, { home, topics: false });
-    await sendMany(app, INVALID_RECORDS_MAX, (i) => report(`new record ${i} is invalid: it is empty`));
+    await sendMany(app, 4200, (i) => report(`new record ${i} is invalid: it is empty`));
+
     const letters = await allLetters(app);
     const count = (text) => letters.filter(({ detail }) => detail.includes(text)).length;
-    expect(count('old record')).toBe(0);
-    expect(count('new record')).toEqual(INVALID_RECORDS_MAX);
-    expect(count('has a gap')).toBe(1);
-    expect(letterOf(letters, id)).toMatch(/^own\//);
-    const { store, keys } = storeOf(home);
-    expect(queryHostRecords(store, { table: 'dead-index', keys: ['state'] })).toEqual([{ invalidDropped: 3 }]);
-    expect(await app.metrics()).toMatch(/^skein_host_dropped_invalid_records_total\S* 3$/m);
-    await until(() => keys('retained').length + keys('retained-cold').length === INVALID_RECORDS_MAX + 2, POLLING);
+    expect(count('old record')).toBe(3);
+    expect(count('new record')).toBe(4200);
+    expect(queryHostRecords(storeOf(home).store, { table: 'dead-index', prefix: '', limit: 10 })).toEqual([
+      { invalidDropped: 0 },
+    ]);
   });
 });

@@ -30,7 +30,7 @@ function indexPage(indexing: Indexing, after: string | undefined): void {
   indexing.read({ ...LETTERS, prefix: '', limit: PAGE, ...(after === undefined ? {} : { after }) }, (records, _, batch) => {
     for (const record of records) {
       const letter = parseLetter(record);
-      letters.index.add(letter, record.value.length, batch);
+      letters.index.add(letter, batch);
       if (letter.retry !== true || letters.marked.has(letter.key)) continue;
       indexing.onRetryRequested(letter.key);
       batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, host.DEAD_MARK_TABLE, letter.key, 'retry');
@@ -38,7 +38,6 @@ function indexPage(indexing: Indexing, after: string | undefined): void {
     if (records.length === PAGE) return indexPage(indexing, records.at(-1)!.key);
 
     letters.isIndexing = false;
-    letters.index.sort();
     if (after !== undefined || records.length > 0) letters.index.markComplete(batch);
     indexing.onComplete();
   });
