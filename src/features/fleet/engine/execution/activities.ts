@@ -183,9 +183,9 @@ export class FlowActivities {
         findUncallable(contract, offered.get(contract.type)) ??
         hooks.findUnprotected(contract),
       onSignalContract: (contract) => {
+        this.signalContracts.set(contract.type, contract);
         const problem = hooks.findUnprotected(contract);
         if (problem !== null) throw new NonRetryableError(problem);
-        this.signalContracts.set(contract.type, contract);
       },
     });
 
