@@ -10,6 +10,8 @@ import { connectNats } from '../../../src/runtime/nats/client.ts';
 import { NatsRequests } from '../../../src/runtime/nats/requests.ts';
 import { until } from '../../support/poll.ts';
 import { hasCluster, useCluster } from '../cluster.ts';
+import { expectRefusedSignal } from '../../features/fleet/encrypted-signals.ts';
+import { clusterPlace } from '../../features/fleet/places.ts';
 import { withJournalText } from '../../features/fleet/erasure.ts';
 
 const CARD = '4000-0566-5566-5556';
@@ -35,6 +37,20 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the security of a cluste
     const dump = withJournalText(readFileSync(`${servers.postgres.directory}/dump.sql`, 'utf8'));
     return (text) => dump.includes(text) || dump.includes(Buffer.from(text).toString('hex'));
   };
+
+  it('refuses a signal with an encrypted field without a key', async () => {
+    const cluster = await servers.create();
+    await expectRefusedSignal(clusterPlace(cluster), {}, 'the fleet has no key', async () =>
+      (await dumpHas(cluster))('Quixobar'),
+    );
+  });
+
+  it('refuses a signal with an encrypted field that is not among those which the nodes encrypt', async () => {
+    const cluster = await servers.create();
+    const place = clusterPlace(cluster, { keySource: newKey(cluster, 'key'), encrypt: 'fields' });
+    const isStored = async () => (await dumpHas(cluster))('Quixobar');
+    await expectRefusedSignal(place, { encrypted: ['card'] }, 'set SKEIN_ENCRYPT=all', isStored);
+  });
 
   it('prevents a NATS client outside the cluster from reading, forging or replaying a request', async () => {
     const cluster = await servers.create();

@@ -155,7 +155,8 @@ export function createFleetClient(
           ? { name: signal, data: encodeValue(data ?? null, `the signal ${signal}`), isEncoded: true as const }
           : { name: signal.type, data: signal.parse(data), ...(signal.user !== undefined && { userField: signal.user }) };
       const user = by.user ?? (typeof signal === 'string' ? undefined : namedUser(signal, sent.data));
-      return connection.request({ op: 'signal', id, ...sent, token: key, user, isUserFixed: by.isUserFixed });
+      const encrypted = typeof signal === 'string' ? undefined : signal.encrypted;
+      return connection.request({ op: 'signal', id, ...sent, token: key, user, isUserFixed: by.isUserFixed, encrypted });
     },
     async cancel(id) {
       checkArgument('cancel', 'id', id, aMessageId);

@@ -141,7 +141,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
         { ...options, home, onFailed },
         {
           ...internals,
-          isUnencrypted: loadDataKey(directory) === null,
+          encryptsOnly: loadDataKey(directory) === null ? [] : undefined,
           telemetry,
           commands: () => ({
             fleet: (request) => server.answer(request),

@@ -197,7 +197,7 @@ export class FleetRouter {
     signal: Contract | string,
     data: unknown = true,
     key: string = randomUUID(),
-    { person, user: givenUser, isUserFixed }: OnBehalf = {},
+    { person, user: givenUser, isUserFixed, encrypted }: OnBehalf = {},
   ): Promise<boolean> {
     const name = isContract(signal) ? signal.type : signal;
     checkArgument('signal', 'id', id, aMessageId);
@@ -220,6 +220,7 @@ export class FleetRouter {
             person,
             user,
             isUserFixed,
+            encrypted: isContract(signal) ? signal.encrypted : encrypted,
           }),
         user,
       );

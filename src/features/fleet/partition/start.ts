@@ -207,7 +207,7 @@ export async function startPartitions(
       internals: {
         ...(number === 0 ? services.ofFirst : {}),
         backend: lease.backend,
-        isUnencrypted: (await node.cipher()) === null,
+        encryptsOnly: await node.cipher().then((cipher) => (cipher === null ? [] : cipher.fields)),
         cluster: {
           parts: (id, user) => router.access.parts(id, user),
           threads: (...args) => router.access.threads(...args),

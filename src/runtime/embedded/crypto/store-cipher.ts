@@ -5,6 +5,8 @@
 import type { Commit, StoredWrite } from '../../../core/ports/index.ts';
 
 export interface StoreCipher {
+  /** Set if `encrypt` covers only the properties with these names. */
+  readonly fields?: readonly string[] | undefined;
   /** Takes JSON text and returns JSON text, in which the whole value or some fields have become strings of ciphertext. */
   encrypt(json: string): string;
   /** Returns the exact text that `encrypt` was given. Unencrypted text passes through. Throws if decryption fails. */

@@ -5,6 +5,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { agent, defineContract, fleet, Type } from '../../../../src/entry/fleet.ts';
 import { partitionDirectory } from '../../../../src/features/fleet/names.ts';
 import { cli, erasureTests, expectVerified, filesWith, shop, Tell, visit } from '../erasure.ts';
+import { expectRefusedSignal } from '../encrypted-signals.ts';
 import { embeddedPlace } from '../places.ts';
 import { newHome } from '../running-fleets.ts';
 
@@ -135,6 +136,7 @@ describe('in an embedded fleet', () => {
 
   it.each([
     ['waits for', (ctx, Secret) => ctx.waitForSignal(Secret)],
+    ['sends', (ctx, Secret) => ctx.sendSignal('other', Secret, { card: 'Quixobar' })],
     ['calls', (ctx, Secret) => ctx.call(Secret, { card: 'Quixobar' })],
   ])('without a key, a handler fails that %s a contract with an encrypted field', async (_, use) => {
     const place = newPlace();
@@ -145,6 +147,10 @@ describe('in an embedded fleet', () => {
     );
     await expect(app.call(Start, null)).rejects.toThrow('the fleet has no key');
     expect(place.holders('Quixobar')).toEqual([]);
+  });
+
+  it('without a key, a signal with an encrypted field is refused before any handler waits for it', async () => {
+    await expectRefusedSignal(newPlace(), {}, 'the fleet has no key', (place) => place.holders('Quixobar').length > 0);
   });
 
   it("pruning one fleet leaves another's policy log", async () => {

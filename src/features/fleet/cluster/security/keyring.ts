@@ -25,6 +25,7 @@ interface KeyRow {
 }
 
 export class Keyring implements StoreCipher {
+  readonly fields: readonly string[] | undefined;
   readonly #database: Database;
   readonly #fleet: string;
   readonly #master: MasterKey;
@@ -36,6 +37,7 @@ export class Keyring implements StoreCipher {
     this.#database = database;
     this.#fleet = fleet;
     this.#master = master;
+    this.fields = fields ?? undefined;
     const seal = (text: string): string => this.encryptBytes(Buffer.from(text)).toString('base64');
     this.#encrypt = fields === null ? (json) => sealWhole(json, seal) : fieldSealer(fields, seal);
   }

@@ -71,6 +71,7 @@ import { latestId } from './reused-ids.ts';
 import { sliceAnswer } from '../storage/thread-queries.ts';
 import { ThreadReader } from '../storage/thread-reader.ts';
 import { askFlow } from '../ask.ts';
+import type { FindUnprotected } from '../definition/unprotected-fields.ts';
 
 export type { ClusterServices } from './client-sender.ts';
 
@@ -169,6 +170,7 @@ export class FlowClient {
   /** The contracts that may be sent, by type. */
   readonly #inputs: ReadonlyMap<string, Contract>;
   readonly #signalContracts: ReadonlyMap<string, Contract>;
+  readonly #findUnprotected: FindUnprotected;
   readonly #onOutput: ((output: NumberedOutput) => void) | undefined;
   readonly ids: IdLookup;
   readonly #hasChats: boolean;
@@ -185,6 +187,7 @@ export class FlowClient {
     signalContracts: ReadonlyMap<string, Contract>,
     onOutput: ((output: NumberedOutput) => void) | undefined,
     place: ClientPlace,
+    findUnprotected: FindUnprotected,
   ) {
     const { cluster } = place;
     this.#hasChats = plan.agents.some(hasThreads);
@@ -201,6 +204,7 @@ export class FlowClient {
     this.#tails = new StreamTails(port);
     this.#inputs = inputContracts(plan);
     this.#signalContracts = signalContracts;
+    this.#findUnprotected = findUnprotected;
     this.#onOutput = onOutput;
     const admission = new Admission(
       () => askFlow(this.#port, { ask: 'capacity' }),
@@ -279,6 +283,10 @@ export class FlowClient {
       const named = isContract(signal)
         ? [signal]
         : [...this.#signalContracts.values()].filter(({ type }) => matchesSignal(name, type));
+      for (const contract of [{ type: name, encrypted: by.encrypted }, ...named]) {
+        const problem = this.#findUnprotected(contract);
+        if (problem !== null) throw new InvalidOptionError(problem);
+      }
       if (by.isUserFixed === true) {
         for (const contract of named.length > 0 ? named : contractsNamed(name, known())) requireUser(contract, data, by.user);
       }

@@ -103,6 +103,8 @@ export interface OnBehalf {
   readonly user?: string | undefined;
   /** Refuses a signal whose data names another user than `user`. */
   readonly isUserFixed?: true | undefined;
+  /** For a signal that arrives by name: the `encrypted` fields of its sender's contract. */
+  readonly encrypted?: readonly string[] | undefined;
 }
 
 /** The rule for the id of a message: its own, or the one that its sender chose. */

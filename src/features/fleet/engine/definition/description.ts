@@ -39,6 +39,7 @@ import type { RunningSteps } from '../operations/running-steps.ts';
 import { joinSlices } from '../storage/thread-queries.ts';
 import type { HandlerServices } from '../execution/context-services.ts';
 import type { Isolate } from '../execution/run-services.ts';
+import { unprotectedFinder } from './unprotected-fields.ts';
 
 const WARNINGS_REMEMBERED = 1_000;
 
@@ -58,8 +59,8 @@ export interface FlowInternals {
   readonly idleStateMs?: number | undefined;
   /** Keeps outputs beyond `keepOutputs` until they are released. A fleet's sinks need that. */
   readonly holdsOutputs?: boolean | undefined;
-  /** Whether it stores plain text. A handler can then not call or wait for a contract with `encrypted` fields. */
-  readonly isUnencrypted?: boolean;
+  /** Unless it encrypts everything: the names of the fields that it does encrypt. It refuses contracts that list others. */
+  readonly encryptsOnly?: readonly string[] | undefined;
   /** Called once the event is durable. */
   readonly onEvent?: ((event: FlowEvent) => void) | undefined;
   /** Makes the flow a partition of a fleet in a cluster. */
@@ -144,6 +145,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
   };
 
   const warn = eventWarner();
+  const findUnprotected = unprotectedFinder(options.encryptsOnly);
   const confirm = options.confirmReservation;
   const confirmReservation = async ({ name: agentName, budget: limit }: FlowAgent, ceiling?: Spend): Promise<boolean> => {
     const answers = await Promise.all([limit && confirm!(agentName, limit, ceiling), budget && confirm!(WHOLE, budget, ceiling)]);
@@ -175,7 +177,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
         isolate: options.isolate,
         runningSteps: options.runningSteps,
         isHeld: options.isHeld,
-        findUnprotected: (contract) => (options.isUnencrypted === true ? describeMissingKey(contract) : null),
+        findUnprotected: (contract: Contract & { readonly carries?: Contract }) => findUnprotected(contract.carries ?? contract),
       });
 
       const client: FlowClient = new FlowClient(
@@ -184,6 +186,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
         activities.signalContracts,
         guarded(`onOutput of ${owner}`, onOutput),
         { name: fleet, address, cluster: options.cluster },
+        findUnprotected,
       );
 
       const report = guarded(`onEvent of ${owner}`, onEvent) ?? warn;
@@ -207,13 +210,6 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
       };
     },
   };
-}
-
-/** The contracts of signals, and of calls to other fleets, are known only once a handler uses them. */
-function describeMissingKey(contract: Contract & { readonly carries?: Contract }): string | null {
-  const { type, encrypted } = contract.carries ?? contract;
-  if (encrypted === undefined) return null;
-  return `${type} has encrypted fields (${encrypted.join(', ')}), and the fleet has no key: pass security.keySource to open, or set SKEIN_ENCRYPTION_KEY for skein up`;
 }
 
 /** Wraps a user's callback so that it runs in no caller's context, and its errors become process warnings. */

@@ -40,6 +40,7 @@ export class MessageOperations {
       refuse(`sendSignal: names that start with ${CALLBACK_PREFIX} are reserved for callbacks`);
     }
     if (contract?.risk === 'gated') refuse(`sendSignal: ${name} is gated, and a signal does not pass the gate: emit it instead`);
+    if (contract?.encrypted !== undefined) this.#environment().flow?.onSignalContract(contract);
 
     const description = `the signal ${name}`;
     const accepted = contract === null ? data : acceptPayload(data, description, contract);
