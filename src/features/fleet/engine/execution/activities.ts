@@ -49,6 +49,7 @@ import { RunTrace } from '../inspection/tracing.ts';
 import type { UserBlobs } from '../storage/user-blobs.ts';
 import { askFlow } from '../ask.ts';
 import { RELEASE_TABLE } from '../core/canary.ts';
+import { hasOtherWriter } from '../storage/state-writers.ts';
 
 const BATCH_REQUESTS_MAX = 256;
 const BATCH_CHARS_MAX = 400_000;
@@ -178,6 +179,7 @@ export class FlowActivities {
       transactionOwner: hooks.transactionOwner,
       readThreads: hooks.readThreads,
       readState: async (owner) => (await readAll(port, STATE_TABLE, statePrefix(owner))).map(({ value }) => value),
+      hasOtherWriter: (owner, user) => hasOtherWriter(port, owner, user),
       findUncallable: (contract) =>
         findAmbiguity(contract.type, offerers.get(contract.type)) ??
         findUncallable(contract, offered.get(contract.type)) ??

@@ -100,6 +100,7 @@ export interface FlowServices {
   readonly keep: (suspended: SuspendedRun) => void;
   readonly readThreads: ReadThreads;
   readonly readState: (owner: string) => Promise<readonly StatePart[]>;
+  readonly hasOtherWriter: (owner: string, user: string) => Promise<boolean>;
   /** Returns why the contract cannot be called in this flow, or null if it can. */
   readonly findUncallable: (contract: Contract) => string | null;
   readonly onSignalContract: (contract: Contract) => void;
