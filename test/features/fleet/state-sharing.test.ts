@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { agent, defineContract, fleet, Type } from '../../../src/entry/fleet.ts';
 import { newHome, opened } from './running-fleets.ts';
 
@@ -43,4 +43,56 @@ it('a stored state is not read until the contract says that users share it', asy
   await expect(unstated.call(Unstated, { from: 'bo', list: 'default' })).rejects.toThrow(UNSTATED);
   await unstated.close();
   expect(await (await open(Shared, home)).call(Shared, { from: 'bo', list: 'default' })).toBe('7741');
+});
+
+it('two senders who leave the user field empty do not share the state of that key', async () => {
+  const Say = contract({ orderingKey: 'from' });
+  const app = await open(Say, newHome());
+  await app.call(Say, { from: '', list: 'default', text: '7741' });
+  await expect(app.call(Say, { from: '', list: 'default' })).rejects.toThrow('another user has written the state');
+});
+
+describe('a contract without a user field', () => {
+  const inheriting = (options) => contract({ user: undefined, ...options });
+  const say = (app, Say, user, data) => app.forUser(user).call(Say, { from: '', list: 'default', ...data });
+  const SHARED = /another user has written the state of agent notes for this "list".*statePerUser: true.*statePerUser: false/;
+
+  it("refuses a user who would read another's state, and nobody else", async () => {
+    const Say = inheriting();
+    const app = await open(Say, newHome());
+    await app.call(Say, { from: '', list: 'default', text: 'a template' });
+    expect(await say(app, Say, 'ada', {})).toBe('a template');
+    await say(app, Say, 'ada', { text: '7741' });
+    await say(app, Say, 'bo', { list: 'mine', text: '1234' });
+
+    await expect(say(app, Say, 'bo', {})).rejects.toThrow(SHARED);
+    expect(await say(app, Say, 'ada', {})).toBe('7741');
+    expect(await say(app, Say, 'bo', { list: 'mine' })).toBe('1234');
+
+    await app.forgetUser('bo');
+    await say(app, Say, 'cy', { list: 'mine', text: '9' });
+    expect(await say(app, Say, 'cy', { list: 'mine' })).toBe('9');
+  });
+
+  it('refuses that also if the user comes from the calling message', async () => {
+    const Say = inheriting();
+    const Ask = defineContract('ask', fields, { user: 'from' });
+    const notes = agent('notes', { offers: [Say], state: '' }, ({ text }, ctx) => (text && ctx.setState(text), ctx.state));
+    const front = agent('front', { offers: [Ask] }, (data, ctx) => ctx.call(Say, data));
+    const app = await opened(fleet({ name: 'help', agents: [front, notes] }), { home: newHome() });
+    await app.call(Ask, { from: 'ada', list: 'default', text: '7741' });
+    await expect(app.call(Ask, { from: 'bo', list: 'default' })).rejects.toThrow(SHARED);
+  });
+
+  it.each([
+    [false, '7741'],
+    [true, null],
+  ])('with statePerUser: %s added later, gives a second user %s', async (statePerUser, expected) => {
+    const home = newHome();
+    const before = await open(inheriting(), home);
+    await say(before, inheriting(), 'ada', { text: '7741' });
+    await before.close();
+    const Say = inheriting({ statePerUser });
+    expect(await say(await open(Say, home), Say, 'bo', {})).toBe(expected);
+  });
 });

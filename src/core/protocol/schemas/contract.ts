@@ -75,7 +75,7 @@ export interface ContractOptions<R = TSchema | StandardSchema> extends Partial<C
   /**
    * Gives each end user their own ordering keys, and so their own state. Without an `orderingKey`, each user has one state. It is
    * not part of the hash. With false, users with the same ordering key share a state. An agent with state needs one or the other if
-   * the contract has a `user` and another `orderingKey`.
+   * the contract has a `user` and another `orderingKey`, or once two users whom its messages inherit have the same key.
    */
   readonly statePerUser?: boolean;
   /**
@@ -272,7 +272,9 @@ export function builtInContract<S extends TSchema>(
   schema: S,
   terms: Partial<ContractTerms> = {},
 ): Contract<SchemaOutput<S>, SchemaOutput<undefined>, SchemaInput<S>> {
-  return buildContract(type, jsonSchemaValidator<SchemaOutput<S>, SchemaInput<S>>(type, schema), null, terms);
+  // Their ordering keys, such as a trading symbol, belong to no user.
+  const sharing = terms.orderingKey == null ? {} : { statePerUser: false };
+  return buildContract(type, jsonSchemaValidator<SchemaOutput<S>, SchemaInput<S>>(type, schema), null, terms, sharing);
 }
 
 /** A contract from a stored document. Its schema is taken as it is, because it was accepted when the document was written. */

@@ -88,7 +88,7 @@ export function entity(name: string, schema: EntitySchema): Entity {
     is.matching(/^[a-z][a-z0-9-]{0,47}$/, 'at most 48 lower-case letters, digits and hyphens'),
   );
   const { parse } = defineContract(`entities.state.${name}.v1`, schema as StandardSchema);
-  const ordered = { orderingKey: 'entity' } as const;
+  const ordered = { orderingKey: 'entity', statePerUser: false } as const;
   const Delta = defineContract(`entities.intent.${name}-delta.v1`, Type.Object({ entity: Id, changes: Changes }), ordered);
   const LeaseIntent = defineContract(`entities.intent.${name}-lease.v1`, LeaseRequest, ordered);
   const Changed = defineContract(`entities.event.${name}-changed.v1`, Change, ordered);

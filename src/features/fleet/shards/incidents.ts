@@ -20,6 +20,7 @@ export const IncidentStatus: Contract<
   'shards.intent.incident-status.v1'
 > = defineContract('shards.intent.incident-status.v1', Type.Object({ incident: Type.String(), status: Type.Optional(Status) }), {
   orderingKey: 'incident',
+  statePerUser: false,
   result: Type.Object({ open: Type.Boolean() }),
 });
 

@@ -43,7 +43,7 @@ import { acceptPayload } from '../storage/payloads.ts';
 import { somePauses, aLimit, aPause, aTimeLimit, type Backoff, retryPolicy, timeLimit } from './retry-options.ts';
 import type { MessageOf } from './type-checks.ts';
 import { encodeState, type StateDefinition } from '../storage/handler-state.ts';
-import { findUnstatedSharing } from './state-sharing.ts';
+import { findPossibleSharing, findUnstatedSharing } from './state-sharing.ts';
 import { anAction, someLabels } from './member-rules.ts';
 import { type AnyHandler, runHandler } from '../execution/run-handler.ts';
 import type { FlowServices, RunIo } from '../execution/run-services.ts';
@@ -338,7 +338,8 @@ function handlingAgent(name: string, options: AnyOptions, handler: AnyHandler, r
   return { ...lists, isIdempotent: options.idempotent === true, handlers, state, plan, run: run as Agent['run'] };
 }
 
-function defineState({ name: agentName, inputs }: FlowAgent, options: AnyOptions): StateDefinition {
+function defineState(plan: FlowAgent, options: AnyOptions): StateDefinition {
+  const { name: agentName, inputs } = plan;
   const { state = null, stateSchema } = options;
   const refusals = findUnstatedSharing(agentName, inputs);
   const hasState = options.state !== undefined || stateSchema !== undefined;
@@ -350,7 +351,7 @@ function defineState({ name: agentName, inputs }: FlowAgent, options: AnyOptions
     throw new InvalidOptionError(`agent ${agentName}: "stateSchema" does not accept null; give the initial value as "state"`);
   }
   const initial = encodeState({ name: `the initial state of agent ${agentName}`, validator }, state);
-  return { name, validator, initial, refusals };
+  return { name, validator, initial, refusals, refusalsIfShared: findPossibleSharing(plan) };
 }
 
 /** Why the agent's `perKey` or `debounce` does not fit its contracts, or null. */

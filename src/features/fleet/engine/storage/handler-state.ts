@@ -33,6 +33,8 @@ export interface StateDefinition {
   readonly validator: Validator | null;
   /** By contract type, why its messages may neither read nor write state. An agent can use state without declaring it. */
   readonly refusals?: ReadonlyMap<string, string>;
+  /** The same, for a user's message whose state another user has written. */
+  readonly refusalsIfShared?: ReadonlyMap<string, string>;
 }
 
 type StateOutcome = { -readonly [K in 'state' | 'stateParts' | 'isFormerState' | 'memory']?: Completed[K] };
@@ -59,7 +61,7 @@ export class HandlerState {
     blobs: Blobs,
     onLost: (error: unknown) => never,
   ): Promise<unknown> {
-    const { stateOf, stateParts, memory } = payload;
+    const { stateOf, stateParts, memory, message } = payload;
     const { name, initial } = this.#definition;
     let parts = stateParts ?? (stateOf === undefined ? undefined : await flow?.readState(stateOf).catch(onLost));
     if (parts?.length === 0 && flow !== undefined) {
@@ -69,9 +71,15 @@ export class HandlerState {
     }
 
     this.#isGiven = memory !== undefined;
-    this.#refusal = this.#definition.refusals?.get(payload.message.type);
+    this.#refusal = this.#definition.refusals?.get(message.type);
     if (parts === undefined || parts.length === 0) return decodeValue(copyJson(memory ?? initial, name));
+    const refusalIfShared = this.#definition.refusalsIfShared?.get(message.type);
+    if (refusalIfShared !== undefined && message.user !== undefined && stateOf !== undefined) {
+      const isShared = await flow?.hasOtherWriter(stateOf, message.user).catch(onLost);
+      if (isShared === true) this.#refusal ??= refusalIfShared;
+    }
     this.#throwIfRefused();
+
     const { stored, value } = await readCurrentState(this.#definition, parts, blobs);
     this.#stored = stored;
     return value;
