@@ -1,3 +1,5 @@
+import { spawnSync } from 'node:child_process';
+import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { agent, defineContract, fleet, Type } from '../../../src/entry/fleet.ts';
 import { askCursor } from '../../../src/features/fleet/ask.ts';
@@ -62,6 +64,20 @@ describe('onOutput', () => {
     const again = await open(home, { onOutput: collect(seen) });
     await order(again, [5]);
     expect(seen).toEqual([1, 2, 3, 4, 5]);
+  });
+
+  it.for([1, 3])('gets output %i and the later ones after a kill while it handled that one', async (fatal, { annotate }) => {
+    await annotate('starts a real process, which kills itself');
+    const home = newHome();
+    const program = join(import.meta.dirname, 'on-output-killed.ts');
+    const killed = spawnSync(process.execPath, [program, home, String(fatal)], { encoding: 'utf8' });
+    expect(killed.signal, killed.stderr).toBe('SIGKILL');
+
+    const seen = [];
+    await order(await open(home, { onOutput: collect(seen) }), [5]);
+    await expect.poll(() => seen.at(-1)).toBe(5);
+    // The outputs before it may repeat.
+    expect(seen.filter((n) => n >= fatal)).toEqual([1, 2, 3, 4, 5].slice(fatal - 1));
   });
 
   it('starts after the outputs from before it was added, and holds none once it is removed', async () => {
