@@ -29,6 +29,7 @@ import type { NodeInfo } from '../features/fleet/cluster/types.ts';
 import { partitionDirectory } from '../features/fleet/names.ts';
 import { askRemoteFleet } from '../features/fleet/users/methods.ts';
 import { formatNote, noteId, readDeletedChats, readErasures } from '../features/fleet/users/erasure-file.ts';
+import { describeErasureWait, endErasureWait, listAwaitingErasures } from '../features/fleet/users/erasure-wait.ts';
 import { readLocalRevocations } from '../features/fleet/users/revocations.ts';
 import { askEmbeddedFleet, embeddedOutlines, repeatRevocations } from '../features/fleet/users/stopped.ts';
 import type { ChatNote, FleetTask, RevocationNote } from '../features/fleet/users/types.ts';
@@ -46,6 +47,8 @@ export interface ErasureList {
   readonly erasures: readonly FleetErasure[];
   readonly chats: readonly InFleet<ChatNote>[];
   readonly revocations: readonly InFleet<RevocationNote>[];
+  /** Every embedded fleet whose erasures are all in the list, even if it has none. */
+  readonly embedded: readonly string[];
   /** Every clustered fleet that the list covers, with the ids of its erased memories. */
   readonly clusters: readonly { readonly fleet: string; readonly memories: readonly string[] }[];
 }
@@ -93,6 +96,11 @@ export async function exportErasures(
       revocations: inFleet(fleet, await readLocalRevocations(directory).catch(report)),
     });
   }
+  const waiting = listAwaitingErasures(home);
+  for (const { fleet } of embedded.filter(isChosen)) {
+    if (waiting.includes(fleet)) unreached.push(describeErasureWait(fleet));
+    else parts.push({ embedded: [fleet] });
+  }
   for (const { fleet } of nodes.filter(isChosen)) addMemories(fleet, await erasedInReplicas(home, fleet));
   if (cluster.store !== undefined) {
     await withDatabase(cluster, async (database) => {
@@ -109,8 +117,9 @@ export async function exportErasures(
   return { ...mergeLists(parts), unreached };
 }
 
-/** The list with which an operator says that nothing was erased or revoked since the database's backup. */
-export async function emptyErasureList(cluster: ClusterSettings, only: string | null): Promise<ErasureList> {
+/** The list with which an operator says that nothing was erased or revoked since the backup. */
+export async function emptyErasureList(home: string, cluster: ClusterSettings, only: string | null): Promise<ErasureList> {
+  if (cluster.store === undefined) return mergeLists([{ embedded: listAwaitingErasures(home) }]);
   const fleets = await withDatabase(cluster, async (database) => {
     const all = only === null ? await storedFleets(database) : [];
     return all.length > 0 ? all : [await findStoredFleet(database, only ?? undefined)];
@@ -155,6 +164,7 @@ function mergeLists(parts: readonly Partial<ErasureList>[]): ErasureList {
     erasures: distinct(erasures, noteId),
     chats: distinct(chats, noteId),
     revocations: distinct(revocations, ({ key }) => key),
+    embedded: parts.flatMap((part) => part.embedded ?? []),
     clusters: Array.from(
       Map.groupBy(clusters, ({ fleet }) => fleet),
       ([fleet, found]) => ({
@@ -165,16 +175,20 @@ function mergeLists(parts: readonly Partial<ErasureList>[]): ErasureList {
   };
 }
 
-/** Repeats what the list's fleets, or `only` one of them, have not completed. */
+/**
+ * Repeats what the list's fleets, or `only` one of them, have not completed. Unless the list has `gaps`, those that waited for it
+ * may then start.
+ */
 export async function applyErasures(
   home: string,
   cluster: ClusterSettings,
-  list: ErasureList,
+  list: ErasureList & { readonly gaps: readonly string[] },
   only: string | null,
 ): Promise<AppliedErasures[]> {
   const results: AppliedErasures[] = [];
-  const fleets = [...list.erasures, ...list.chats, ...list.revocations, ...list.clusters].map(({ fleet }) => fleet);
-  for (const fleet of new Set(fleets.filter((name) => name === (only ?? name)))) {
+  const waiting = cluster.store === undefined ? listAwaitingErasures(home) : [];
+  const listed = [...list.erasures, ...list.chats, ...list.revocations, ...list.clusters].map(({ fleet }) => fleet);
+  for (const fleet of new Set([...listed, ...waiting].filter((name) => name === (only ?? name)))) {
     const isOwn = (entry: InFleet<object>): boolean => entry.fleet === fleet;
     const own = {
       erasures: list.erasures.filter(isOwn),
@@ -182,7 +196,15 @@ export async function applyErasures(
       revocations: list.revocations.filter(isOwn),
     };
     const memories = list.clusters.filter(isOwn).flatMap((entry) => entry.memories);
-    const unreached = await applyToFleet(home, cluster, fleet, own, memories).catch((error: unknown) => [errorMessage(error)]);
+    const isComplete = list.gaps.length === 0 && (listed.includes(fleet) || list.embedded.includes(fleet));
+    const apply = async (): Promise<string[] | null> => {
+      const remaining = await applyToFleet(home, cluster, fleet, own, memories);
+      if (!waiting.includes(fleet)) return remaining;
+      if (!isComplete) return [...(remaining ?? []), `the list does not cover it, so ${describeErasureWait(fleet)}`];
+      endErasureWait(home, fleet);
+      return remaining;
+    };
+    const unreached = await apply().catch((error: unknown) => [errorMessage(error)]);
     results.push({
       fleet,
       erasures: own.erasures.length,
@@ -201,7 +223,7 @@ async function applyToFleet(
   home: string,
   given: ClusterSettings,
   fleet: string,
-  { erasures, chats, revocations }: Omit<ErasureList, 'clusters'>,
+  { erasures, chats, revocations }: Omit<ErasureList, 'embedded' | 'clusters'>,
   memories: readonly string[],
 ): Promise<string[] | null> {
   const task = {

@@ -155,6 +155,7 @@ describe.skipIf(!hasCluster || !hasRuntimes)(
       await skein(first.home, 'backup', backup);
       await first.stop();
       await skein(project.homeOf('second'), 'restore', backup);
+      await skein(project.homeOf('second'), 'forget', '--none');
       const second = await serve(0, await edge.open({ home: project.homeOf('second') }));
       const rebooted = await devices.bootAll({ url, token });
       await allHave(rebooted, 1);

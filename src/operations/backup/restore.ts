@@ -65,7 +65,7 @@ import {
 } from './io/index.ts';
 import { carryOverRecords } from './carry-over.ts';
 import { BUNDLE, type BackupManifest, isValidManifest, KEYS } from './manifest.ts';
-import { hostId } from '../../platform/host-address.ts';
+import { holdUnknownErasures } from './unknown-erasures.ts';
 import { Halts, openHome } from '../../platform/halt/halts.ts';
 import { AUTHOR } from '../../features/memory/keys.ts';
 import { ProblemError, refuse } from '../../platform/problem.ts';
@@ -107,8 +107,8 @@ export interface RestoreReport extends Pick<BackupManifest, 'at' | 'repository' 
    */
   readonly unerased?: readonly string[];
   /**
-   * The fleets that the replaced state did not have, so that no list of their later erasures was found. Users who were erased
-   * after the backup are back until `skein forget --apply` has run.
+   * The fleets with end users or remote members for which no list of later erasures was found. They do not start until
+   * `skein forget --apply` or `--none` has run.
    */
   readonly erasuresUnknown?: readonly string[];
   /** Set if the backup was only checked: the number of archives that were read. */
@@ -485,7 +485,8 @@ class Restore {
   async prepare(): Promise<{ readonly id: string; readonly erasuresUnknown: readonly string[] }> {
     await this.#restoreGitObjects();
     this.#keepHalts();
-    const erasuresUnknown = this.#fleetsWithoutLocalState();
+    const fleets = this.#manifest.ledgers.flatMap(({ name }) => /^host\/flow\/(.+)$/.exec(name)?.[1] ?? []);
+    const erasuresUnknown = await holdUnknownErasures(this.#targetDirectory, this.#stagingDirectory, fleets);
     carryOverRecords(this.#targetDirectory, this.#stagingDirectory);
     copyTombstones(this.#targetDirectory, this.#stagingDirectory);
     const id = `${this.#chain.links.at(-1)!.sha256}/${Date.now()}/${process.pid}`;
@@ -587,13 +588,6 @@ class Restore {
       mkdirSync(dirname(join(this.#stagingDirectory, path)), { recursive: true, mode: 0o700 });
       writeFileSync(join(this.#stagingDirectory, path), Buffer.from(text, 'base64'), { mode: 0o600 });
     }
-  }
-
-  /** The fleets of the backup that the state directory does not have. Their erasures since the backup are unknown. */
-  #fleetsWithoutLocalState(): readonly string[] {
-    return this.#manifest.ledgers
-      .flatMap(({ name }) => /^host\/flow\/(.+)$/.exec(name)?.[1] ?? [])
-      .filter((fleet) => !existsSync(join(this.#targetDirectory, 'hosts', hostId('flow', fleet), 'store.db')));
   }
 
   /**

@@ -40,6 +40,7 @@ describe('a restored embedded fleet', { timeout: 120_000 }, () => {
     await first.close();
     const restored = embeddedPlace();
     await runCli(['restore', file, ...restored.flags]);
+    await runCli(['forget', '--none', ...restored.flags]);
     const app = await restored.open(definition);
     await say(app, 'main', 'later');
     const apply = () => runCli(['forget', '--apply', list.file, ...restored.flags]);

@@ -183,18 +183,6 @@ it('restores old history that was damaged between two backups, and says so', asy
   }
 }, 300_000);
 
-it('warns that erased users return if the restore target has no record of their erasure', async () => {
-  const [place, copy, file] = [newPlace(), newPlace(), join(newHome(), 'backup')];
-  await work(place, 1);
-  await cli(place, 'backup', file);
-  const warned = { code: 0, erasuresUnknown: ['shop'], err: expect.stringContaining('skein forget --apply') };
-  expect(await cli(copy, 'restore', file)).toMatchObject(warned);
-  const { code, err, erasuresUnknown } = await cli(place, 'restore', file, '--replace');
-  expect(code).toBe(0);
-  expect(err).toBe('');
-  expect(erasuresUnknown).toBeUndefined();
-}, 120_000);
-
 it('never brings back an erased user', async () => {
   const [place, chain] = [newPlace(), newChain()];
   const app = await opened(shop(), { home: place.home });

@@ -22,6 +22,7 @@ import { importControl } from './control/import.ts';
 import { importMemory } from './memory/memory.ts';
 import type { SecurityOptions } from './security/options.ts';
 import { ensureFleetSettings, storedFleets } from './settings.ts';
+import { refuseWhileAwaitingErasures } from '../users/erasure-wait.ts';
 
 export interface ImportOptions {
   readonly home: string;
@@ -39,6 +40,7 @@ export interface ImportedFleet {
 
 export async function importFleet({ home, fleet, store, security = {} }: ImportOptions): Promise<ImportedFleet> {
   const path = embeddedStore(home, fleet);
+  refuseWhileAwaitingErasures(home, fleet);
   const opened = readStoreStatus(path)?.opened;
   if (opened?.alive === true) throw migrationError(`the fleet ${fleet} is running in process ${opened.pid}: stop it first`);
   const database = await openDatabase(store, security, { connections: 2 });

@@ -43,6 +43,7 @@ import {
   userFields,
   userMethods,
 } from '../users/methods.ts';
+import { refuseWhileAwaitingErasures } from '../users/erasure-wait.ts';
 import type { Holders } from '../users/types.ts';
 
 export async function embeddedBackend(context: BackendContext): Promise<FleetBackend> {
@@ -50,6 +51,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
   const { name } = definition;
   const { home } = openOptions;
   refuseClusterUse(name, home, openOptions);
+  refuseWhileAwaitingErasures(home, name);
   // Fail early if the fleet is already running. Opening the flow's store would detect that too, but only after a wait for the
   // memory's store, which is opened first.
   const runningFleet = await findFleet(home, name, 0).catch(() => null);

@@ -45,6 +45,7 @@ const PARTS: readonly (readonly [PartKind, RegExp])[] = [
   ['soft', /^(?:api\.token$|passkeys\/)|\/user-tokens\.key$/], // a restore must not bring back a revoked credential
   ['soft', /^hosts\/[0-9a-f]{12}\/search\.db$/], // derived from the journal
   ['soft', /^hosts\/[0-9a-f]{12}\/mesh-history-1\.json$/], // statistics of the last day
+  ['soft', /^hosts\/[0-9a-f]{12}\/erasures-unknown$/], // each restore decides that again
   ['soft', /^runs\/\d+\/cache\//], // derived from the run's store and from git
   ['soft', /^usage-limits\/|^mesh-conversation-[0-9a-f]{8}\.json$/], // valid for minutes
   ['soft', /^watch-start\.json$/], // without it, the next start lists all its settings

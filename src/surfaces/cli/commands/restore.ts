@@ -49,11 +49,10 @@ export async function restoreCommand(flags: Parsed, surface: Surface): Promise<R
       exit: left.length + damaged.length === 0 && ledgers.every(({ sound }) => sound) ? 0 : 1,
     };
   }
-  const warning =
-    `any users of ${clean(erasuresUnknown.join(', '))} who were erased after this backup are back, as are deleted chats and revoked keys: ` +
-    'run skein forget --apply FILE, with the output of skein forget --list from the original';
-  // A script that reads the JSON document may not know the field.
-  if (erasuresUnknown.length > 0) surface.stderr.write(`warning: ${warning}\n`);
+  const next =
+    erasuresUnknown.length === 0
+      ? 'skein verify --all; skein status'
+      : 'skein forget --apply FILE with the newest output of skein forget --list, or skein forget --none if there was nothing';
   const text: Reply['text'] = (style) => [
     `${style.paint('strong', plural(ledgers.length, 'ledger'))} restored ${asOf}`,
     ...left.map(({ path, why }) => style.paint('alarm', `  not in the backup: ${clean(path)}: ${clean(why)}`)),
@@ -63,7 +62,8 @@ export async function restoreCommand(flags: Parsed, surface: Surface): Promise<R
     keys === 'new'
       ? style.paint('dim', '  this copy uses new keys, so the original can keep running')
       : '  this copy uses the keys of the original, which must never run again',
-    style.paint('dim', '  next: skein verify --all; skein status'),
+    ...(erasuresUnknown.length === 0 ? [] : [`  waiting for the list of later erasures: ${clean(erasuresUnknown.join(', '))}`]),
+    style.paint('dim', `  next: ${next}`),
   ];
   return { document: { schema: 'skein.restored.v1', ...restored }, text, exit: unerased.length + damaged.length === 0 ? 0 : 1 };
 }

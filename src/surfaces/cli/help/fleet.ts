@@ -266,7 +266,7 @@ export const FLEET: Commands = {
       none: {
         type: 'boolean',
         excludes: { flags: ['user', 'list', 'apply'] },
-        help: 'Let a restored cluster start: nothing was erased or revoked since its backup',
+        help: 'Let a restored fleet start: nothing was erased or revoked since its backup',
       },
     }),
     commonFlags: ['user', 'common', 'list', 'apply', 'none', 'fleet'],

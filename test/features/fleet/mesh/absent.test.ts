@@ -151,6 +151,7 @@ test('an action sent with `keep` reaches matching members that join later until 
   const home = join(newHome(), 'restored');
   expect((await command(before.home, 'backup', backup)).code).toBe(0);
   expect((await command(home, 'restore', backup)).code).toBe(0);
+  expect((await command(home, 'forget', '--none')).code).toBe(0);
 
   const { mesh, api, boot, own } = await start({ home });
   const eu = await boot('eu-2', { labels: { zone: 'eu' } });

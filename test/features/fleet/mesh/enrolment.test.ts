@@ -112,6 +112,7 @@ test('a registered member key with no stored permissions gets them when it joins
   const home = join(newHome(), 'restored');
   expect((await command(api.home, 'backup', backup)).code).toBe(0);
   expect((await command(home, 'restore', backup)).code).toBe(0);
+  expect((await command(home, 'forget', '--none')).code).toBe(0);
   const restored = await startApi({ fleets: [edge], home });
   onTestFinished(() => restored.close());
   await kiosk({ url: restored.origin });

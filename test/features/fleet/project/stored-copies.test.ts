@@ -102,6 +102,7 @@ describe('in an embedded fleet', () => {
     await plain.close();
     expect(await cli(place, 'backup', join(files, 'backup'))).toMatchObject({ code: 0 });
     expect(await cli(restored, 'restore', join(files, 'backup'))).toMatchObject({ code: 0 });
+    expect(await cli(restored, 'forget', '--none')).toMatchObject({ code: 0 });
     writeFileSync(join(files, 'key'), 'ab'.repeat(32));
     const app = await restored.open(definition, { security: { keySource: `file:${join(files, 'key')}` } });
     expect(await app.result('job')).toEqual({ ...item, n: 3 });

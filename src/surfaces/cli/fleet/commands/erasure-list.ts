@@ -23,19 +23,19 @@ export async function erasureListCommand(flags: Parsed, surface: Surface): Promi
     for (const detail of document.unreached) surface.stderr.write(`the list is incomplete: ${clean(detail)}\n`);
     return { document, text: () => JSON.stringify(document, null, 2).split('\n'), exit: document.unreached.length === 0 ? 0 : 4 };
   }
-  if (file === null && cluster?.store === undefined) {
+  const list =
+    file === null
+      ? { ...(await emptyErasureList(home, cluster ?? {}, fleet)), gaps: [] }
+      : parseList(file, (await readFileOrObject(surface, file))!);
+  if (file === null && cluster?.store === undefined && list.embedded.length === 0) {
     throw new ProblemError({
       kind: 'usage',
-      what: '--none is for a restored cluster, and requires its database',
-      next: 'skein forget --none --store URL',
+      what: `no restored fleet in ${home} waits for a list of erasures`,
+      next: 'for a restored cluster, run skein forget --none --store URL',
     });
   }
-  const { gaps, ...list } =
-    file === null
-      ? { ...(await emptyErasureList(cluster!, fleet)), gaps: [] }
-      : parseList(file, (await readFileOrObject(surface, file))!);
   const fleets = await applyErasures(home, cluster ?? {}, list, fleet);
-  const unreached = [...gaps, ...fleets.flatMap((one) => one.unreached.map((detail) => `${one.fleet}: ${detail}`))];
+  const unreached = [...list.gaps, ...fleets.flatMap((one) => one.unreached.map((detail) => `${one.fleet}: ${detail}`))];
   return {
     document: { schema: 'skein.erasures-applied.v1', fleets, unreached },
     text: (style) => [
@@ -80,15 +80,17 @@ function parseList(file: string, text: string): ErasureList & { readonly gaps: r
   try {
     const list = JSON.parse(text) as Pick<ErasureList, 'erasures'> &
       Partial<ErasureList> & { readonly schema: unknown; readonly unreached?: readonly unknown[] };
-    const { schema, erasures, chats = [], revocations = [], clusters = [], unreached = [] } = list;
+    const { schema, erasures, chats = [], revocations = [], embedded = [], clusters = [], unreached = [] } = list;
     if (
       schema === LIST_SCHEMA &&
       erasures.every(isErasure) &&
       chats.every(isChat) &&
       revocations.every(isRevocation) &&
+      embedded.every((name) => typeof name === 'string') &&
       clusters.every(isCluster)
     ) {
-      return { erasures, chats, revocations, clusters, gaps: unreached.map((gap) => `the list is incomplete: ${String(gap)}`) };
+      const gaps = unreached.map((gap) => `the list is incomplete: ${String(gap)}`);
+      return { erasures, chats, revocations, embedded, clusters, gaps };
     }
   } catch {
     // Reported below.
