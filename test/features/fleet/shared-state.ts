@@ -24,6 +24,13 @@ export function sharedStateTests(newPlace) {
     expect(seen).toEqual([{ status: 'slow' }, { status: 'slow', replicas: 3 }, null]);
   });
 
+  it('lets several users change one entity', async () => {
+    const app = await open([Service]);
+    await publish(app.forUser('ada'), { status: 'slow' });
+
+    expect(await publish(app.forUser('bo'), { replicas: 3 })).toMatchObject({ value: { status: 'slow', replicas: 3 } });
+  });
+
   it('rejects a delta whose result breaks the schema, and keeps the entity', async () => {
     const app = await open([Service]);
     await publish(app, { status: 'slow' });
