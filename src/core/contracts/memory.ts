@@ -233,8 +233,6 @@ export type MemoryAnswer =
       readonly ok: true;
       readonly id?: string;
       readonly scope?: string;
-      /** Present if a dated fact has ended another of a relation that is not functional. */
-      readonly endsFact?: true;
       /** After an erasure, the memories that also contain the erased content, but were kept because they are in use. */
       readonly kept?: readonly string[];
       /** A read-your-writes token that a later recall can wait for. */ readonly token?: string;

@@ -1,6 +1,6 @@
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { agent, defineContract, fleet, openMemory, simulateFleet, Type } from '../../../src/entry/index.ts';
+import { agent, defineContract, fleet, simulateFleet, Type } from '../../../src/entry/index.ts';
 import { collectWarnings } from './engine/warnings.ts';
 import { applicationTests } from './in-application.ts';
 import { embeddedPlace } from './places.ts';
@@ -147,18 +147,4 @@ it('calls onClose for a definition that is replaced, rejected or closed', async 
 it('refuses a transaction for an embedded fleet', async () => {
   const app = await opened(fleet({ name: 'shop', agents: [agent('worker', { inputs: [Job] }, () => {})] }));
   await expect(app.send(Job, null, { transaction: { query() {} } })).rejects.toThrow('"store"');
-});
-
-it('warns when a dated fact ends one of a relation that is not functional', async () => {
-  const warnings = collectWarnings();
-  const memory = await openMemory({ home: newHome() });
-  onTestFinished(() => memory.close());
-  const learn = (relation, object, year) =>
-    memory.learn({ text: `Ann ${relation} ${object}`, subject: 'ann', relation, object, validFrom: Date.UTC(year) });
-  await learn('is', 'a student', 2010);
-  await learn('is', 'a teacher', 2020);
-  await learn('allergic-to', 'peanuts', 2010);
-  expect(warnings()).toEqual([]);
-  await learn('allergic-to', 'shellfish', 2020);
-  expect(warnings()).toEqual([expect.stringContaining('"allergic-to"')]);
 });

@@ -116,8 +116,9 @@ export class SimulatedMemories implements RecallStore {
       // Ids count up, so they give the order of the writes. A user's message ends nothing that is common.
       const stamp = { ms: Number.parseInt(id, 16), count: 0 };
       const mayEnd = userKey === undefined || isUserScope(record.scope);
+      const endsValues = mayEnd && this.#periods.isFunctional(record.relation);
       this.#records.set(id, record);
-      this.#periods.set(mayEnd ? record : { ...record, links: [] }, stamp, mayEnd && stamp);
+      this.#periods.set(mayEnd ? record : { ...record, links: [] }, stamp, endsValues && stamp);
     }
     this.#periods.update();
   }

@@ -61,7 +61,6 @@ export class MemoryRequests {
   readonly #hooks: Pick<MemoryOptions, 'onAsked'>;
   readonly #onResolved: (resolved: memory.Resolved) => void;
   readonly #waiting: Map<string, (data: unknown) => void> = new Map();
-  readonly #warnedRelations = new Set<string>();
   readonly #listening = new Set<string>();
 
   constructor(host: MemoryHost, agent: string, options: Pick<MemoryOptions, 'consistency' | 'onAsked' | 'onResolved'>) {
@@ -113,7 +112,6 @@ export class MemoryRequests {
   async requestFor<T>(caller: MemoryCaller, contract: Contract<T>, data: T): Promise<string> {
     const answer = await this.sayFor(caller, contract, data);
     if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
-    if (answer.endsFact === true) this.#warnOfEndedFact(data);
     await awaitWrite(this.#consistency, answer, (...args) => this.held(...args));
     return answer.id!;
   }
@@ -133,20 +131,8 @@ export class MemoryRequests {
     refuseUndefinedUser(verbOf(contract), data);
     const answer = (await this.#host.say(contract, data, { source: by, subject })) as unknown as memory.MemoryAnswer;
     if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
-    if (answer.endsFact === true) this.#warnOfEndedFact(data);
     await awaitWrite(this.#consistency, answer, (...args) => this.held(...args));
     return answer;
-  }
-
-  /** Warns once for each relation. */
-  #warnOfEndedFact(fact: unknown): void {
-    const relation = JSON.stringify((fact as memory.LearnRequest).relation);
-    if (this.#warnedRelations.has(relation)) return;
-    this.#warnedRelations.add(relation);
-    process.emitWarning(
-      `learn: a fact with validFrom has ended another value of the relation ${relation}: declare the relation functional, or leave out validFrom to keep both`,
-      'SkeinWarning',
-    );
   }
 
   /** Reads a whole list from the actor, page by page. `ask` names the list, and `getKey` returns an item's cursor. */

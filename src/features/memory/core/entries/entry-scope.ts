@@ -331,8 +331,11 @@ export class EntryScope {
   }
 
   update(id: string, given: EntryDraft, now: Millis): WriteResult {
-    // A fact that is given a date ends the earlier values from then on, like one that was learned with it.
-    const draft = given.validFrom == null || this.periods.isMarked(id) ? given : { ...given, succession: true };
+    // A fact that is given a date ends the same values as one that was learned with it.
+    const getsDate = given.validFrom != null && !this.periods.isMarked(id);
+    const draft = getsDate
+      ? { ...given, succession: this.periods.isFunctional(given.relation ?? this.read(id)?.relation ?? null) }
+      : given;
     return this.#writeToRecord(
       id,
       (record, writer) => {

@@ -10,7 +10,7 @@ import { placesAfterEndedValues } from '../../../../migrations/features/memory/c
 /**
  * Which values a fact may end. It is stored with the fact, so that every replica derives the same result.
  * - `null`: the fact has none, as a copy or an import. Among such facts only `withDerivedEnd` applies.
- * - `false`: none.
+ * - `false`: none. If its relation is not functional, no other value ends it either.
  * - `true`: those that its `validFrom` follows.
  * - A timestamp: also, without a date, those written up to then, which its writer had seen. Concurrent values conflict.
  */
@@ -51,6 +51,7 @@ export function derivePeriods(statements: readonly Statement[]): Map<string, Per
   let all: Successor | null = null;
   let marked: Successor | null = null;
   for (const one of timeline.toReversed()) {
+    if (one.succession === false && !one.isFunctional) continue;
     let later: Successor | null = one.validTo !== null ? null : one.succession === null ? marked : all;
     while (later !== null && !canEnd(later.statement, one)) {
       later = later.statement.object === one.object ? later.nextDifferent : later.next;

@@ -44,8 +44,12 @@ describe('a new fact', () => {
     ['from another conversation', [city('A', { tags: ['conversation:1'] }), city('B', { tags: ['conversation:2'] })], ['B']],
     ['with other tags', [city('A', { tags: ['son'] }), city('B')], ['A', 'B']],
     ['of another relation', [city('A', { relation: 'likes' }), city('B', { relation: 'likes' })], ['A', 'B']],
-    ['of another relation, dated', [city('A', { relation: 'in' }), city('B', { relation: 'in', validFrom: DAY })], ['B']],
-    ['without a relation, dated', ['A', 'B'].map((text, i) => ({ text, subject: 's', object: text, validFrom: i * DAY })), ['B']],
+    ['of another relation, dated', [city('A', { relation: 'in' }), city('B', { relation: 'in', validFrom: DAY })], ['A', 'B']],
+    [
+      'without a relation, dated',
+      ['A', 'B'].map((text, i) => ({ text, subject: 's', object: text, validFrom: i * DAY })),
+      ['A', 'B'],
+    ],
   ])('leaves only the expected values of its subject currently valid: %s', (_, facts, current) => {
     const host = new MemoryHost();
     for (const fact of facts) learn(host, { ...fact, ...ann });
@@ -99,14 +103,34 @@ describe('a new fact', () => {
   });
 
   it('supersedes any number of earlier values', () => {
-    for (const relation of ['is', 'likes']) {
-      const host = new MemoryHost();
-      learn(host, city('latest', { relation, validFrom: 100 * DAY }));
-      for (let i = 0; i < 50; i++) learn(host, city(`${i}`, { relation, validFrom: i * DAY }));
-      expect(validAt(host, 7 * DAY)).toEqual(['7']);
-      expect(validAt(host)).toEqual(['latest']);
-      expect(host.conflicts()).toEqual([]);
+    const host = new MemoryHost();
+    learn(host, city('latest', { validFrom: 100 * DAY }));
+    for (let i = 0; i < 50; i++) learn(host, city(`${i}`, { validFrom: i * DAY }));
+    expect(validAt(host, 7 * DAY)).toEqual(['7']);
+    expect(validAt(host)).toEqual(['latest']);
+    expect(host.conflicts()).toEqual([]);
+  });
+
+  it('keeps the other values of a relation that is not functional, however it gets its date', () => {
+    const host = new MemoryHost();
+    const allergy = (object, more) => city(object, { relation: 'allergic-to', ...more });
+    const peanuts = learn(host, allergy('peanuts', { validFrom: DAY }));
+    learn(host, allergy('shellfish', { validFrom: 2 * DAY }));
+    const revised = host.say('desk', memory.ReviseIntent, { id: learn(host, allergy('eggs')), validFrom: 3 * DAY });
+    expect(revised).toMatchObject({ ok: true });
+    for (const [object, key] of [
+      ['milk', 'foreign'],
+      ['soy', '0.1'],
+    ]) {
+      expect(host.say('desk', memory.ImportIntent, allergy(object, { validFrom: 4 * DAY, key }))).toMatchObject({ ok: true });
     }
+    host.wait(10);
+    host.restart();
+    expect(validAt(host)).toEqual(['eggs', 'milk', 'peanuts', 'shellfish', 'soy']);
+    expect(host.conflicts()).toEqual([]);
+
+    learn(host, allergy('walnuts', { validFrom: 5 * DAY, replaces: peanuts }));
+    expect(validAt(host)).toEqual(['eggs', 'milk', 'shellfish', 'soy', 'walnuts']);
   });
 });
 
@@ -125,7 +149,7 @@ it('facts stored by an earlier release keep their validity until a new fact supe
   learn(host, city('Oslo', { ...ann, validFrom: TODAY }));
   learn(host, city('Initech', { ...ann, relation: 'works_at', validFrom: 5 * DAY }));
   learn(host, city('6', { ...ann, subject: 'size' }));
-  expect(validAt(host)).toEqual(['6', 'Initech', 'Oslo']);
+  expect(validAt(host)).toEqual(['6', 'Acme', 'Globex', 'Initech', 'Oslo']);
   expect(host.conflicts()).toEqual([]);
 });
 

@@ -67,7 +67,7 @@ export class FactPeriods {
     // One user's statements are in sequence, even if they reach different nodes of a cluster.
     const succession = stored !== null && typeof stored === 'object' && isUserScope(entry.scope) ? ALL_SEEN : stored;
     const date = stored === null && isTimeOfStatement(entry) ? null : validFrom;
-    const isFunctional = relation !== null && this.#functional.has(relation);
+    const isFunctional = this.isFunctional(relation);
     series.statements.set(id, { id, object: object!, at, stamp, validFrom, validTo, date, isFunctional, succession, owner });
     if (stored !== null) series.marked.add(id);
     this.#series.set(key, series);
@@ -126,6 +126,11 @@ export class FactPeriods {
     return validFrom === entry.validFrom && validTo === entry.validTo ? entry : { ...entry, validFrom, validTo };
   }
 
+  /** Whether the relation has one value at a time. */
+  isFunctional(relation: string | null): boolean {
+    return relation !== null && this.#functional.has(relation);
+  }
+
   /** Whether the fact has a `succession`. */
   isMarked(id: string): boolean {
     return this.#findSeries(id)?.marked.has(id) === true;
@@ -138,16 +143,6 @@ export class FactPeriods {
       if (compareStamps(stamp, newest) > 0) newest = stamp;
     }
     return newest;
-  }
-
-  /** Whether another value of the fact's subject and relation holds during its period, so that one will end the other. */
-  hasRival(fact: Fact & Pick<Partial<memory.EngramRecord>, 'validFrom' | 'validTo'>): boolean {
-    const overlaps = ({ validFrom, validTo }: Pick<memory.EngramRecord, 'validFrom' | 'validTo'>): boolean =>
-      (validTo ?? Infinity) > (fact.validFrom ?? -Infinity) && (fact.validTo ?? Infinity) > (validFrom ?? -Infinity);
-    for (const other of this.#series.get(seriesKey(fact))?.statements.values() ?? []) {
-      if (other.object !== fact.object && overlaps(other) && !this.#replacementsByTarget.has(other.id)) return true;
-    }
-    return false;
   }
 
   #replacedAt(id: string, owner: string): number {

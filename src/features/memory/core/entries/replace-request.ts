@@ -60,26 +60,19 @@ export function withSuccession(draft: EntryDraft, scope: EntryScope, requester: 
   };
 }
 
-/** Whether only its date makes the draft end a fact, in a relation that may have several values. */
-export function endsByDateAlone(draft: EntryDraft, scope: EntryScope, config: MemoryConfig): boolean {
-  const { author, subject = null, relation = null, object = null, tags = [], validFrom = null, validTo = null } = draft;
-  if (draft.succession !== true || relation === null || config.functional.includes(relation)) return false;
-  const fact = { scope: scope.name, author, subject, relation, object, tags, validFrom, validTo };
-  return replacedIds(draft).length === 0 && scope.periods.hasRival(fact);
-}
-
 function chooseSuccession(draft: EntryDraft, scope: EntryScope, config: MemoryConfig): Succession {
   const { author, subject = null, relation = null, object = null, tags = [], sources = [], origin, imported } = draft;
+  // The relation may have several values at once, so a date says nothing about the others.
+  if (!scope.periods.isFunctional(relation)) return draft.validFrom == null ? null : false;
   // A copy is not a new statement, and neither is an exported memory, whose import key is its id.
   const isCopy =
     origin?.endsWith(CONSOLIDATED) === true ? !sources.some((id) => scope.periods.isMarked(id)) : origin !== undefined;
   if (imported === undefined ? isCopy : imported[0].includes('.')) return null;
-  const isFunctional = relation !== null && config.functional.includes(relation);
   // A program that has chosen how to resolve conflicts between facts still gets them, except among a user's own facts.
   const endsUndated = isUserScope(scope.name) || (config.endsUndated && !config.handler && config.conflicts.belief === 'fork');
   // An imported entry that names an author may contradict another author's.
-  if (isFunctional && endsUndated && imported?.[2] == null) {
+  if (endsUndated && imported?.[2] == null) {
     return scope.periods.newestStamp({ scope: scope.name, author, subject, relation, object, tags });
   }
-  return isFunctional || draft.validFrom != null ? true : null;
+  return true;
 }
