@@ -9,6 +9,7 @@ import { openOperator } from '../../src/runtime/embedded/index.ts';
 import { scratchProject } from '../manual/examples.ts';
 import { hasNats, NatsServer } from '../runtime/nats/server.ts';
 import { scaled, SOAK } from '../seeds.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 const PATIENT = { timeout: 150_000, interval: 200 };
 
@@ -105,6 +106,39 @@ describe.skipIf(!hasNats)('with NATS, a consensus group of processes', { timeout
     expect(await skein(0, `agreement ${stuck.id} --timeout 150s`)).toMatchObject({ code: 0, status: 'agreed' });
     await vote(2);
     await expect.poll(() => recalled(2, 'limit'), PATIENT).toEqual([winner]);
+  });
+
+  it.for([
+    ['keeps the private scope of a default agent on its machine', {}, []],
+    ['syncs the private scope of an agent that both members name', { agent: 'agent:memory/support' }, ['anemonefish']],
+  ])('%s', async ([, named, synced]) => {
+    const server = await NatsServer.start();
+    onTestFinished(() => server.stop());
+    const directory = temporaryDirectory('group');
+    const seed = join(directory, 'realm.seed');
+    openOperator(seed);
+    const replicas = ['a', 'b'].map((host) => ({ home: join(directory, host), host, ...named }));
+    const members = [];
+    for (const options of replicas) {
+      const memory = await openMemory(options);
+      members.push(memory.card);
+      await memory.close();
+      copyFileSync(seed, join(options.home, 'realm.seed'));
+    }
+    const open = async (options) => {
+      const memory = await openMemory({ ...options, nats: server.url, consensus: { protocol: 'paxos', members } });
+      onTestFinished(() => memory.close());
+      return memory;
+    };
+    const [a, b] = [await open(replicas[0]), await open(replicas[1])];
+
+    const secret = await a.learn({ text: 'anemonefish' });
+    await a.learnWithConsensus({ text: 'barracuda' }, { timeoutMs: 150_000 });
+    await expect.poll(async () => (await b.recall({ text: 'barracuda' })).found.length, PATIENT).toBe(1);
+    // This waits for every replica that the private scope has.
+    expect(await a.held(secret, 'all', 60_000)).toMatchObject({ reached: true });
+    await b.settled();
+    expect((await b.recall({ text: 'anemonefish' })).found.map(({ text }) => text)).toEqual(synced);
   });
 
   it('refuses Raft on a single JetStream server', async () => {

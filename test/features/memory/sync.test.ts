@@ -152,6 +152,9 @@ it('two people with one login name share no private memory until they pair', asy
 
   await using(ada, (memory) => memory.learn({ text: 'cuttlefish', scope: 'universal' }));
   expect(await cli(ada.home, 'sync', bo.home)).toMatchObject({ code: 0, paired: false, scopes: [{ scope: 'universal' }] });
+  const scope = await using(ada, (memory) => `agent/${memory.agent.split('/')[1]}`);
+  const listed = await syncPair(ada, bo, { pair: false, offers: (side) => (side === ada ? [scope] : sharing(side)) });
+  expect(listed.results.filter((each) => each.scope === scope)).toMatchObject([{ outcome: 'refused' }]);
   // One side alone cannot pair, whether it asks or serves.
   for (const [asks, serves] of [
     [ada, bo],

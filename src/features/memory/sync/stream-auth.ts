@@ -20,6 +20,12 @@ interface Greeting {
   readonly ephemeral?: unknown;
 }
 
+/** The last step of the handshake, in which each side sends one tagged value. */
+export interface TaggedExchange {
+  send(value: object): void;
+  receive(): Promise<unknown>;
+}
+
 export class StreamAuth {
   /** The public X25519 key for this side's greeting. */
   readonly ephemeral: string;
@@ -38,11 +44,10 @@ export class StreamAuth {
   }
 
   /**
-   * Exchanges and verifies the signatures, after the greetings. Returns a function for the last step of the handshake, which
-   * sends one tagged value and resolves with the peer's.
+   * Exchanges and verifies the signatures, after the greetings.
    * @throws MemoryRefused if either side does not accept the other.
    */
-  async authenticate(channel: FramedStream, own: Greeting, peer: Greeting): Promise<(value: object) => Promise<unknown>> {
+  async authenticate(channel: FramedStream, own: Greeting, peer: Greeting): Promise<TaggedExchange> {
     if (peer.ephemeral === undefined) throw denied('the peer cannot prove its key: upgrade Skein there');
     // The `trusted` entries come from cards, the identity strings that `skein memory card` prints. A card must match the peer's
     // key and host. Its agent is not compared, because the CLI opens a program's memory under the name of the user who runs it.
@@ -72,12 +77,14 @@ export class StreamAuth {
     if (!crypto.verify(decodeHex(peer.key), incoming, decodeHex(signature))) {
       throw denied(`the peer did not prove that it holds the key ${peer.key}`);
     }
-    return async (value) => {
-      channel.sendLine({ value, tag: hex(tags.next(Buffer.from(JSON.stringify(value)))) });
-      const { value: received = null, tag } = Object(await channel.readLine(2)) as Record<string, unknown>;
-      const failure = tags.check(Buffer.from(JSON.stringify(received)), decodeHex(tag));
-      if (failure !== null) throw failure;
-      return received;
+    return {
+      send: (value) => channel.sendLine({ value, tag: hex(tags.next(Buffer.from(JSON.stringify(value)))) }),
+      async receive() {
+        const { value = null, tag } = Object(await channel.readLine(2)) as Record<string, unknown>;
+        const failure = tags.check(Buffer.from(JSON.stringify(value)), decodeHex(tag));
+        if (failure !== null) throw failure;
+        return value;
+      },
     };
   }
 }

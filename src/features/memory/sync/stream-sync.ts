@@ -12,6 +12,7 @@ import { hostname } from 'node:os';
 import type { memorySync } from '../../../core/contracts/index.ts';
 import { checkArgument, checkOptions, hex, is, type OptionRule, TimeoutError } from '../../../core/kernel/index.ts';
 import type { TraceContext } from '../../../core/ports/trace-context.ts';
+import { offerWithoutPairing } from '../../../migrations/features/memory/sync/unpaired-peers.ts';
 import { guarded } from '../../../platform/callbacks.ts';
 import { inProcessBus } from '../../../runtime/embedded/bus/in-process-bus.ts';
 import { openCrypto } from '../../../runtime/embedded/crypto/index.ts';
@@ -59,6 +60,8 @@ interface Greeting extends Omit<SyncPeer, 'isPaired'>, TraceContext {
   readonly location: string;
   /** An ephemeral public key for authenticating the stream. */
   readonly ephemeral: string;
+  /** Whether this side syncs a private scope only after pairing. */
+  readonly pairs?: boolean;
 }
 
 /** The result of the handshake. `other` is the peer's greeting, and `mine` and `theirs` are the scopes that each side offers. */
@@ -67,6 +70,7 @@ interface Handshake {
   readonly route: Route;
   readonly mine: Offered;
   readonly theirs: Offered;
+  readonly agreed: readonly string[];
 }
 
 /** The result of `syncOverStream`. */
@@ -171,12 +175,12 @@ export async function syncOverStream(
       secret: trusted === undefined ? secret : WITHHELD,
       location: directoryFingerprint(checked.home),
       ephemeral: auth.ephemeral,
+      pairs: true,
       ...trace.context,
     };
     const stored = readScopeSettings(checked);
     const offer = (to: Greeting): Offered => offerScopes(scopes, { ...to, isPaired: isPaired(stored, own, to, pair) }, pair);
-    const { other, route, mine, theirs } = await handshake(channel, auth, own, secret, offer);
-    const agreed = agreedScopes({ ...mine, agent: own.agent }, { ...theirs, agent: other.agent });
+    const { other, route, mine, theirs, agreed } = await handshake(channel, auth, own, secret, offer);
     refuseBorrowedAddress(stored, other, agreed);
     const paired = mine.isUnpaired !== true && theirs.isUnpaired !== true;
     const peer = { peer: other.address, agent: other.agent, key: other.key, authenticated: true };
@@ -218,6 +222,11 @@ export async function syncOverStream(
       });
     }
     results = [...(await withDiagnostics(memory, results)), ...refused];
+    if (role === 'asks' && typeof scopes !== 'function') {
+      const detail = 'a private scope is synced only between paired replicas, or if both sides name it';
+      const withheld = [...new Set(scopes)].filter((scope) => scope.startsWith('agent/') && !agreed.includes(scope));
+      results = [...results, ...withheld.map((scope) => refusedResult(other.address, scope, detail))];
+    }
     const failed = results.filter(({ detail }) => detail !== '').length;
     trace.set({ scopes: agreed.length });
     if (failed > 0) trace.fail(new Error(`${failed} of ${agreed.length} scopes were refused or still differ`));
@@ -261,15 +270,21 @@ async function handshake(
     const other = isAlias ? { ...greeting, address: peerAlias(greeting) } : greeting;
     const mine = offer(other);
     // The greeting may have withheld the secret until the peer was authenticated.
-    const theirs = (await exchange({ ...mine, secret })) as (Offered & Pick<Greeting, 'secret'>) | null;
+    const send = (offered: Offered): void => exchange.send({ ...offered, secret });
+    const sendsLast = greeting.pairs !== true && mine.isUnpaired === true && other.agent === own.agent;
+    if (!sendsLast) send(mine);
+    const theirs = (await exchange.receive()) as (Offered & Pick<Greeting, 'secret'>) | null;
     if (!Array.isArray(theirs?.scopes) || !theirs.scopes.every((each) => typeof each === 'string')) {
       throw new Error('the peer sent an invalid list of scopes');
     }
+    const agreed = agreedScopes({ ...mine, agent: own.agent }, { ...theirs, agent: other.agent });
+    if (sendsLast) send(offerWithoutPairing(mine, theirs, agreed));
     return {
       other: matches(theirs.secret, KEY) ? { ...other, secret: theirs.secret } : other,
       route: { own: own.address, peer: other.address, isAlias },
       mine,
       theirs,
+      agreed,
     };
   } finally {
     clearTimeout(timer);
@@ -350,19 +365,14 @@ async function addPeerAsReplica(
     const from = { authors: [key, ...(theirs.authors?.[scope] ?? [])], region: theirs.regions?.[scope] ?? null };
     await memory.letHold(scope, { address, key, region }, from).catch((error: unknown) => {
       if (!(error instanceof MemoryRefused) || error.reason !== 'region') throw error;
-      refused.push({
-        peer: address,
-        scope,
-        outcome: 'refused',
-        detail: error.message,
-        received: 0,
-        sent: 0,
-        conflicts: 0,
-        took: 0,
-      });
+      refused.push(refusedResult(address, scope, error.message));
     });
   }
   return refused;
+}
+
+function refusedResult(peer: string, scope: string, detail: string): memorySync.Synced {
+  return { peer, scope, outcome: 'refused', detail, received: 0, sent: 0, conflicts: 0, took: 0 };
 }
 
 function receivedIn(states: readonly PeerState[], peer: string, scope: string): number {

@@ -125,6 +125,13 @@ export async function sync(
     const what = 'private memories were not synced, because the replicas are not paired';
     throw new ProblemError({ kind: 'refused', what, next: pairing });
   }
+  if (scope?.startsWith('agent/') === true && !results.some((each) => each.scope === scope)) {
+    throw new ProblemError({
+      kind: 'refused',
+      what: `${scope} was not synced, because the peer does not share it with this replica`,
+      next: `pass --scope ${scope} to skein memory serve too`,
+    });
+  }
   if (results.length === 0 && scope !== null) {
     throw new ProblemError({
       kind: 'usage',
