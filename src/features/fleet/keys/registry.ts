@@ -25,8 +25,8 @@ export interface RegistryOptions {
   readonly definition: Pick<FleetDefinition, 'name' | 'retention'>;
   readonly home: string;
   readonly cluster?: RegistryCluster | undefined;
-  /** Writes a ledger entry, once for each idempotency key. Resolves with whether it is durable. */
-  readonly record: (entry: Json, idempotencyKey: string) => Promise<boolean>;
+  /** Writes a ledger entry, once for each idempotency key. Resolves once it is durable. */
+  readonly record: (entry: Json, idempotencyKey: string) => Promise<void>;
 }
 
 /** Receives the names whose key or quarantine has changed, and the keys that were rotated or revoked. */
@@ -198,7 +198,7 @@ export class KeyRegistry {
     for (const [uuid, entry] of rowsOf('entry', rows)) {
       this.#options
         .record(entry, `entry/${uuid}`)
-        .then((isDurable) => (isDurable ? this.#request((change) => change.put(`entry/${uuid}`, null)) : undefined))
+        .then(() => this.#request((change) => change.put(`entry/${uuid}`, null)))
         .catch(() => {});
     }
   }

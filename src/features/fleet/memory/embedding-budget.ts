@@ -1,8 +1,10 @@
-/** Reserves for the embedding requests of a fleet's memory, and charges them to the fleet's budget. */
+/**
+ * Reserves for the embedding requests of a fleet's memory, and charges them to the fleet. A request reserves even without a budget,
+ * so that its estimate is charged if its usage cannot be stored.
+ */
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
-import { errorMessage } from '../../../core/kernel/index.ts';
 import { backoffMs } from '../../../core/structures/retry.ts';
 import { type Charge, RESERVED_BY_OTHERS } from '../engine/core/limits/budgets.ts';
 import { acceptSpend, modelSpend, spendDetails } from '../engine/definition/usage.ts';
@@ -18,17 +20,9 @@ type Reserve = NonNullable<MemoryOptions['embeddingLimits']>['reserve'];
 
 /** `charge` sends a charge to the flow, and resolves with the reason for a refusal or null. */
 export function embeddingBudget(fleet: FleetDefinition, charge: (charge: Omit<Charge, 'key'>) => Promise<unknown>): Reserve {
-  const { name, hasBudget } = fleet;
   let pendingCharges: Promise<unknown> = Promise.resolve();
   const record = (sent: Omit<Charge, 'key'>): void => {
-    const written = charge(sent).catch((error: unknown) => {
-      const tokens = sent.spend?.tokens ?? 0;
-      if (tokens === 0) return;
-      process.emitWarning(
-        `the fleet ${name} has not recorded ${tokens} embedding tokens: ${errorMessage(error)}`,
-        'SkeinWarning',
-      );
-    });
+    const written = charge(sent).catch(() => {}); // the reservation then expires, and is charged instead
     pendingCharges = pendingCharges.then(() => written);
   };
 
@@ -44,15 +38,15 @@ export function embeddingBudget(fleet: FleetDefinition, charge: (charge: Omit<Ch
     const pricing = { ...source, price: usd === undefined ? undefined : { inputPerMillion: usd, outputPerMillion: 0 } };
     const estimator = new CallEstimator(fleet, { ...pricing, prompt: texts, maxOutputTokens: 0 });
     const id = randomUUID();
-    if (hasBudget && !(await tryReserve(id, estimator, signal))) return `the budget of the fleet ${name} is exhausted`;
+    if (!(await tryReserve(id, estimator, signal))) return `the budget of the fleet ${fleet.name} is exhausted`;
 
     const settle = (inputTokens: number, isEstimate: boolean): void => {
-      if (inputTokens === 0) return hasBudget ? record({ reservation: id }) : undefined;
+      if (inputTokens === 0) return record({ reservation: id });
       const report = modelSpend({ inputTokens }, pricing, isEstimate);
       const details = spendDetails(null, report, acceptSpend(report));
       const spend = { ...acceptSpend(report), ...(report.usd > 0 && estimateFlag([details])) };
       estimator.learn({ inputTokens });
-      record({ spend, details, entry: { embedded_with: source.model, usage: spend }, ...(hasBudget && { reservation: id }) });
+      record({ spend, details, entry: { embedded_with: source.model, usage: spend }, reservation: id });
     };
     return { run: unobserved, settle };
   };

@@ -17,6 +17,7 @@ import { Cleanups } from './cleanups.ts';
 import { MeshHistory } from './history.ts';
 import { historyStore } from './history-store.ts';
 import { type MemberReplies, type ReportPlace, storeReport } from './sector-report.ts';
+import { KeptWrites } from './kept-writes.ts';
 import { type SpendBatch, SpendReports } from './members/spend-reports.ts';
 import type { ActResult } from './types.ts';
 
@@ -27,7 +28,7 @@ export class MeshAccounts {
   onOverspent: (id: string, reason: string) => void = () => {};
   readonly #fleet: FleetDefinition;
   readonly #flow: Promise<AgentCalls>;
-  readonly #warn: (detail: string) => void;
+  readonly #kept: KeptWrites;
   readonly #place: ReportPlace;
   readonly #writes = new Cleanups();
   /** For each open gather, by id: the reason why it may make no more calls, or null while it may. */
@@ -39,7 +40,7 @@ export class MeshAccounts {
     this.#place = place;
     this.#fleet = fleet;
     this.#flow = flow;
-    this.#warn = warn;
+    this.#kept = new KeptWrites(warn);
     this.history = new MeshHistory(historyStore(fleet.name, place));
   }
 
@@ -70,7 +71,7 @@ export class MeshAccounts {
 
   /**
    * Charges a batch of spending, and resolves with whether it is durable. The operation is stopped if a budget is exhausted or
-   * the charge cannot be recorded.
+   * an attempt to record the charge fails.
    */
   async charge({ id, key, ...spend }: SpendBatch): Promise<boolean> {
     if (spend.tokens + spend.usd === 0) return true;
@@ -78,19 +79,16 @@ export class MeshAccounts {
       if (this.#refusals.has(id)) this.#refusals.set(id, reason);
       this.onOverspent(id, reason);
     };
-    try {
-      const exhaustedBudget = await this.#sendCharge(
-        id,
-        { entry: { members_of: id, usage: spend }, spend, details: {} },
-        sha256Hex(`${key} ${id}`),
-      );
-      if (exhaustedBudget !== null) stop(exhaustedBudget);
-      return true;
-    } catch (error) {
-      this.#warn(`the spending ${JSON.stringify(spend)} of ${id} was not recorded: ${errorMessage(error)}`);
-      stop('what its members have spent could not be recorded');
-      return false;
-    }
+    const charge = { entry: { members_of: id, usage: spend }, spend, details: {} };
+    return this.#kept.write(id, `the spending ${JSON.stringify(spend)}`, async () => {
+      try {
+        const exhaustedBudget = await this.#sendCharge(id, charge, sha256Hex(`${key} ${id}`));
+        if (exhaustedBudget !== null) stop(exhaustedBudget);
+      } catch (error) {
+        stop('what its members have spent could not be recorded');
+        throw error;
+      }
+    });
   }
 
   /** Tracks a gather until `ended` is aborted. The returned function gives the reason why it may make no more calls, or null. */
@@ -106,9 +104,20 @@ export class MeshAccounts {
     return this.#writes.idle();
   }
 
-  close(): Promise<void> {
+  /**
+   * Like `written`, for the end of the operation `id`.
+   *
+   * @throws StorageError if some of its spending or ledger entries could not be written.
+   */
+  async confirm(id: string): Promise<void> {
+    await this.written();
+    this.#kept.throwIfFailed(id);
+  }
+
+  async close(): Promise<void> {
     this.#writes.add(this.history.close());
-    return this.written();
+    await this.written();
+    this.#kept.close();
   }
 
   /** Traces an action while `acting` is pending, and waits for its spending to be recorded before it returns the result. */
@@ -123,7 +132,7 @@ export class MeshAccounts {
         'skein.mesh.invited': counts.invited,
         'skein.mesh.committed': counts.committed,
       });
-      await this.written();
+      await this.confirm(id);
       return result;
     } catch (error) {
       if (span !== null) failWith(span, error);
@@ -150,9 +159,9 @@ export class MeshAccounts {
       const counts = { invited: outcomes.size, answered: 0, failed: 0, unanswered: 0 };
       for (const outcome of outcomes.values()) counts[outcome] += 1;
       const members = [...outcomes].map(([{ name, node = null }, outcome]) => [name, node, outcome]);
-      this.#writes.add(
-        this.#write(id, { gather: id, part: 'result', type, counts, membersSha256: sha256Hex(canonicalJson(members)) }),
-      );
+      const entry = { gather: id, part: 'result', type, counts, membersSha256: sha256Hex(canonicalJson(members)) };
+      const key = randomUUID();
+      this.#writes.add(this.#kept.write(id, 'the ledger entry', () => this.#sendCharge(id, { entry }, key)));
       span?.set({ 'skein.mesh.invited': counts.invited, 'skein.mesh.answered': counts.answered });
       span?.end();
     };
@@ -187,28 +196,27 @@ export class MeshAccounts {
    */
   attest(replied: MemberReplies): void {
     if (replied.replies.length === 0 && replied.contradicted === undefined) return;
-    this.#writes.add(
-      this.store(replied).catch((error: unknown) =>
-        this.#warn(`the members' replies in ${replied.id} were not signed: ${errorMessage(error)}`),
-      ),
-    );
+    const key = randomUUID();
+    this.#writes.add(this.#kept.write(replied.id, "the report of the members' replies", () => this.store(replied, key)));
   }
 
   /** Like `attest`, but resolves once the report is durable, and rejects if it cannot be stored. */
-  async store(replied: MemberReplies): Promise<void> {
-    await this.#sendCharge(replied.id, await storeReport(this.#fleet.name, this.#place, replied));
+  async store(replied: MemberReplies, idempotencyKey?: string): Promise<void> {
+    await this.#sendCharge(replied.id, await storeReport(this.#fleet.name, this.#place, replied), idempotencyKey);
   }
 
-  /** Writes a ledger entry that belongs to no operation. Resolves with whether it is durable. */
-  record(entry: Json, idempotencyKey: string): Promise<boolean> {
-    const writing = this.#write('', entry, idempotencyKey);
+  /** Writes a ledger entry that belongs to no operation, and rejects if that fails. */
+  async record(entry: Json, idempotencyKey: string): Promise<void> {
+    const writing = this.#sendCharge('', { entry }, idempotencyKey);
     this.#writes.add(writing);
-    return writing;
+    await writing;
   }
 
   /** Records that halts or policies kept a gather from every member, if that is what `error` says, and throws the error. */
   async recordRefusal({ id, type, from = '' }: GatherRequest, error: unknown): Promise<never> {
-    if (error instanceof SkeinError && error.code === 'denied') await this.#write(id, { gather: id, part: 'denied', type, from });
+    if (error instanceof SkeinError && error.code === 'denied') {
+      await this.#sendCharge(id, { entry: { gather: id, part: 'denied', type, from } });
+    }
     throw error;
   }
 
@@ -221,16 +229,6 @@ export class MeshAccounts {
     const span = startSpan(`${kind} ${type}`, 'internal', parent);
     span?.set({ 'skein.fleet': this.#fleet.name, 'skein.mesh.operation': id });
     return span;
-  }
-
-  async #write(id: string, entry: Json, idempotencyKey?: string): Promise<boolean> {
-    try {
-      await this.#sendCharge(id, { entry }, idempotencyKey);
-      return true;
-    } catch (error) {
-      this.#warn(`${JSON.stringify(entry)} was not recorded: ${errorMessage(error)}`);
-      return false;
-    }
   }
 
   /**

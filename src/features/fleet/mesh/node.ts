@@ -243,9 +243,9 @@ export class MeshNode implements Sector {
   /** Deletes the current values of a contract, and resolves with the ids of their actions. */
   async clear(type: string): Promise<string[]> {
     const ids = await this.#values.clear(type, async ({ id, key }) => {
-      if (!(await this.spending.record({ operation: id, part: 'cleared', action: type }, `cleared/${key}`))) {
-        throw new StorageError(`the current value of ${type} was not cleared, because the ledger is unavailable`);
-      }
+      await this.spending.record({ operation: id, part: 'cleared', action: type }, `cleared/${key}`).catch((cause: unknown) => {
+        throw new StorageError(`the current value of ${type} was not cleared, because the ledger is unavailable`, { cause });
+      });
     });
     await this.#shareValues();
     return ids;

@@ -13,6 +13,7 @@ import {
   type Json,
   errorMessage,
   TIMER_MS_MAX,
+  sha256Hex,
 } from '../../../core/kernel/index.ts';
 import { acceptPayload } from '../engine/storage/payloads.ts';
 import type { FleetEvent } from '../types.ts';
@@ -150,9 +151,15 @@ export class MeshService implements HandlerMesh {
       throw new InvalidOptionError(`act: the idempotency key ${id} is reserved for a handler`);
     }
     if (id.startsWith(TASK_PREFIX)) throw new InvalidOptionError(`act: the idempotency key ${id} is reserved for a task`);
-    if (!isHandler && this.#options.definition.hasBudget && !node.isOpen(id)) await this.#admit(node, accounts, id, action);
+    const checksBudget = !isHandler && this.#options.definition.hasBudget;
+    if ((checksBudget || from !== undefined) && !node.isOpen(id)) {
+      await this.#admit(id, async () => {
+        // Repeating an action costs nothing, so a repeat gets its result even if the budget is exhausted.
+        if (checksBudget && !(await node.hasBegun(id))) await accounts.admit(`the action ${action}`);
+        if (from !== undefined) await accounts.record({ operation: id, part: 'asked', action, from }, sha256Hex(id));
+      });
+    }
     if (this.#isDraining && !node.isOpen(request.id)) throw new ClosedError('the fleet is closing and starts no more actions');
-    if (from !== undefined && !node.isOpen(id)) void accounts.record({ operation: id, part: 'asked', action, from }, id);
     return accounts.observeAct(
       id,
       action,
@@ -228,15 +235,12 @@ export class MeshService implements HandlerMesh {
     })());
   }
 
-  /**
-   * Checks the budget for a new action. Repeating an action costs nothing, so a repeat gets its result even if the budget is
-   * exhausted.
-   */
-  async #admit(node: MeshNode, accounts: MeshAccounts, id: string, type: string): Promise<void> {
+  /** Runs what must precede a new action, which can be cancelled meanwhile. */
+  async #admit(id: string, prepare: () => Promise<void>): Promise<void> {
     const cancelled = this.#admitting.get(id) ?? new AbortController();
     this.#admitting.set(id, cancelled);
     try {
-      if (!(await node.hasBegun(id))) await accounts.admit(`the action ${type}`);
+      await prepare();
       cancelled.signal.throwIfAborted();
     } finally {
       this.#admitting.delete(id);
@@ -258,7 +262,6 @@ export class MeshService implements HandlerMesh {
           flow: this.#options.calls,
           store: async (id, records) => (await this.#ensureStarted()).storeParts(id, records),
           cluster: this.#options.cluster,
-          warn: this.#warn,
         }),
     ));
   }

@@ -31,7 +31,7 @@ export interface GatherPlan<R> {
   /** Cancels the gather, like the caller's signal. */
   readonly closed?: AbortSignal | undefined;
   /** Called once the gather has ended, to record it. The result is not delivered until this resolves. */
-  readonly recorded?: (() => Promise<void>) | undefined;
+  readonly recorded?: ((id: string) => Promise<void>) | undefined;
   /** Called if people are invited, with the time limit in milliseconds since the epoch, and the contract's type. */
   readonly onPeople?: ((names: readonly string[], until: number, type: string) => void) | undefined;
 }
@@ -74,7 +74,9 @@ class GatherRun<R> {
     this.#options = options;
     const { recorded } = plan;
     this.result =
-      recorded === undefined ? this.#settle.promise : this.#settle.promise.then((result) => recorded().then(() => result));
+      recorded === undefined
+        ? this.#settle.promise
+        : this.#settle.promise.then((result) => recorded(result.id).then(() => result));
     this.#start().catch((error: unknown) => this.#reject(error));
   }
 

@@ -351,7 +351,11 @@ test('on reopening, the member key registry adds ledger entries that a crash los
   const definition = { name: 'edge', retention: { maxAgeMs: 1 } };
   const register = (registry, name, isTemporary) =>
     registry.register({ key: newKey().key, earlier: [], isTemporary }, [name], Infinity, new Map());
-  let registry = await KeyRegistry.open({ definition, home, record: async () => false });
+  let registry = await KeyRegistry.open({
+    definition,
+    home,
+    record: () => Promise.reject(new Error('the ledger is unavailable')),
+  });
   await Promise.all([register(registry, 'stored', false), register(registry, 'page', true), register(registry, 'revoked', true)]);
   await registry.revoke(['revoked']);
   await registry.close();
@@ -360,7 +364,7 @@ test('on reopening, the member key registry adds ledger entries that a crash los
   registry = await KeyRegistry.open({
     definition,
     home,
-    record: async (entry) => entries.push(`${entry.event} ${entry.members[0]}`) > 0,
+    record: async (entry) => void entries.push(`${entry.event} ${entry.members[0]}`),
   });
   await register(registry, 'new', true);
   await registry.close();

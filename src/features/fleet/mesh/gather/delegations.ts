@@ -15,6 +15,7 @@ import {
   type Json,
   sha256Hex,
   SkeinError,
+  StorageError,
 } from '../../../../core/kernel/index.ts';
 import { findUnscopedTask } from '../../../../migrations/features/fleet/mesh/unscoped-tasks.ts';
 import type { GatherTarget } from '../../../../platform/gather-types.ts';
@@ -25,6 +26,7 @@ import type { OperationRecords } from '../../../mesh/core/index.ts';
 import type { ClusterNode } from '../../cluster/types.ts';
 import { TASK_PREFIX } from '../../names.ts';
 import { Jobs } from '../../users/jobs.ts';
+import { writeWithRetries } from '../kept-writes.ts';
 import type { Assignment, DelegateRequest, Task } from './delegation-wire.ts';
 import type { FleetGathers } from './gather.ts';
 import type { AgentCalls } from './gather-agents.ts';
@@ -43,7 +45,6 @@ export interface DelegationOptions {
   readonly flow: Promise<AgentCalls>;
   readonly store: (id: string, records: OperationRecords) => Promise<OperationRecords>;
   readonly cluster: Pick<ClusterNode, 'name' | 'nodes' | 'ask'> | undefined;
-  readonly warn: (detail: string) => void;
 }
 
 export class Delegations {
@@ -142,17 +143,20 @@ export class Delegations {
     });
     if (result === null) return null;
 
-    await this.#storeResult(task, result).catch((error: unknown) =>
-      this.#options.warn(`the result of the task ${result.id} was not stored, so a repeat will lack it: ${errorMessage(error)}`),
-    );
+    const keptIn = newId();
+    try {
+      await writeWithRetries(() => this.#storeResult(task, result, keptIn), AbortSignal.timeout(RESULT_GRACE_MS));
+    } catch (cause) {
+      const problem = `the task ended as ${result.outcome} on ${result.member}, but its result could not be stored`;
+      throw new StorageError(`${problem}: ${errorMessage(cause)}`, { cause, code: 'storage' });
+    }
     return result;
   }
 
   /** A user's answer becomes the result of a message of theirs, so that it is exported and erased with them. */
-  async #storeResult(task: Task, result: MeshDelegateResult): Promise<unknown> {
+  async #storeResult(task: Task, result: MeshDelegateResult, id: string): Promise<unknown> {
     const { user } = task;
     if (user === undefined) return this.#store(task, finalRecords(task, result));
-    const id = newId();
     const value = { kind: 'keep', type: Delegate.type, data: result as unknown as Json, options: null, agent: '', message: '' };
     const receipt = await (
       await this.#options.flow

@@ -36,7 +36,7 @@ export type PeopleListener = NonNullable<GatherPlan<unknown>['onPeople']>;
 
 export function gatherFrom(
   source: GatherSource,
-  recorded: () => Promise<void>,
+  recorded: (id: string) => Promise<void>,
   closed?: AbortSignal,
   onPeople?: PeopleListener,
 ): ChoosingGather {

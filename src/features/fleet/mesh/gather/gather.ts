@@ -56,7 +56,7 @@ export class FleetGathers {
   readonly #opening = new Map<string, Promise<OpenedSession>>();
   readonly #sessions = new Map<string, GatherSession>();
   #taskRanks: ChoiceSource['taskRanks'] | undefined;
-  readonly #recorded = async (): Promise<void> => (await this.#options.accounts()).written();
+  readonly #recorded = async (id: string): Promise<void> => (await this.#options.accounts()).confirm(id);
 
   constructor(options: FleetGathersOptions) {
     this.#options = options;
@@ -84,7 +84,7 @@ export class FleetGathers {
     const session = this.#sessions.get(request.session);
     if (session === undefined) throw sessionLostError(request.node);
     const answer = await session.answer(request);
-    if (request.do === 'close') await this.#recorded();
+    if (request.do === 'close') await (await this.#options.accounts()).written();
     return answer;
   }
 
