@@ -6,6 +6,7 @@ import { PassThrough } from 'node:stream';
 import { expect, it, onTestFinished } from 'vitest';
 import { openMemory, sharing, syncOverStream } from '../../../src/entry/index.ts';
 import { syncProgressDisplay } from '../../../src/surfaces/cli/memory/sync-progress.ts';
+import { scratchProject } from '../../manual/examples.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { skein } from '../../surfaces/cli/fake.ts';
 import { filesHolding } from './erased-text.ts';
@@ -170,6 +171,19 @@ it('two people with one login name share no private memory until they pair', asy
   expect(await cli(bo.home, 'sync', ada.home)).toMatchObject({ code: 0, paired: true });
   const all = await using(bo, (memory) => memory.recall({ text: 'anemonefish dugong' }));
   expect(all.found).toHaveLength(2);
+});
+
+it('skein memory sync fails if only one side names a private scope', async ({ annotate }) => {
+  await annotate(WHY);
+  const project = scratchProject();
+  const [here, there] = ['here', 'there'].map((name) => ({ home: join(project.directory, name) }));
+  await using(there, (memory) => memory.learn({ text: 'cuttlefish', scope: 'universal' }));
+  const id = await using(here, (memory) => memory.learn({ text: 'anemonefish' }));
+  const { scope } = await using(here, (memory) => memory.get(id));
+  const { code, stdout } = await project.run(`skein memory sync --home here --scope ${scope} 'skein memory serve --home there'`);
+  expect(code).toBe(1);
+  expect(stdout).toContain(`${scope} was not synced`);
+  expect(filesHolding(there.home, 'anemonefish')).toEqual([]);
 });
 
 it('a peer with the host name of a paired replica is refused, and other agents cannot pair', async ({ annotate }) => {
