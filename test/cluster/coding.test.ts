@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { readClusterStatus } from '../../src/features/fleet/cluster/control/status.ts';
@@ -14,6 +14,9 @@ const FLEET = `
 import { team } from ${JSON.stringify(new URL('../operations/coding/scene.ts', import.meta.url).href)};
 export default team(process.env.REPOSITORY, {}, { budget: { usd: 2 } }).definition;
 `;
+
+const isReleased = (top, run) =>
+  JSON.parse(readFileSync(join(top, '.skein/runs', run, 'caller.json'), 'utf8')).isReleased === true;
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a coding agent', { timeout: 240_000 }, () => {
   const servers = useCluster();
@@ -53,10 +56,11 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a coding agent', { timeo
     expect(git(origin, 'show', 'work:notes')).toBe('one\nalpha\nbeta');
     expect(await skein('explain', id)).toMatch(/starts again[^]*run 1, attempt 1 by script: ready/);
 
-    // The first machine returns and removes its run, which is out of date. A verdict and a clean merge need no agent.
+    // The first machine returns and releases its run, which is out of date. A verdict and a clean merge need no agent.
     await second.drain();
     await open('c', top);
-    await until(() => readdirSync(join(top, '.skein/runs')).length === 0);
+    await until(() => isReleased(top, '1'));
+    expect(await (await openRuns(top)).value.verify('1')).toMatchObject({ ok: true });
     expect(await call()).toEqual(restarted);
     const moved = push('main', 'other', 'a line');
     expect(await call({ update: true })).toMatchObject({ state: 'landed', run: '2', costUsd: 1 });
@@ -65,7 +69,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a coding agent', { timeo
     expect((await app.status()).budget.total.usd).toBe(1);
     expect(await call({ reply: { text: 'USE gamma', by: 'reviewer' } })).toMatchObject({ state: 'landed', costUsd: 1.25 });
     await call({ forget: true });
-    expect(existsSync(join(top, '.skein/runs/2'))).toBe(false);
+    expect(readdirSync(join(top, '.skein/runs'))).toEqual([]);
   });
 
   it("checks on a private PostgreSQL, and a user's erasure removes the pictures that the check took", async () => {
@@ -120,16 +124,17 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a coding agent', { timeo
     const second = await open('b', clone());
     expect(await second.call(contract, { ...task, forget: true })).toMatchObject({ state: 'forgotten', costUsd: 0.25 });
     await open('a', top);
-    await until(() => !existsSync(join(top, '.skein/runs/1')));
+    await until(() => isReleased(top, '1'));
     await second.settled();
     expect((await second.status()).budget.total.usd).toBe(0.75);
+    expect(await (await openRuns(top)).value.prune({ keep: 0, days: 0, dryRun: false })).toEqual(['1']);
     expect(git(top, 'for-each-ref')).not.toMatch(/skein\/(base\/)?1\b|origin\/work/);
 
     // A node that stays up does the same.
     expect(readdirSync(join(top, '.skein/runs'))).toEqual(['2', '3']);
     await second.call(contract, { task: 'kept', forget: true });
-    await until(() => !existsSync(join(top, '.skein/runs/2')));
-    expect(readdirSync(join(top, '.skein/runs'))).toEqual(['3']);
+    await until(() => isReleased(top, '2'));
+    expect(isReleased(top, '3')).toBe(false);
     expect((await second.status()).budget.total.usd).toBe(0.75);
   });
 });

@@ -14,7 +14,7 @@ export interface RunCaller {
   readonly conversation: string;
   /** Identifies this run across machines. */
   readonly id: string;
-  /** The id of the fleet's cluster, whose nodes remove the run once the task no longer refers to it. */
+  /** The id of the fleet's cluster, whose nodes release the run once the task no longer refers to it. */
   readonly cluster?: string;
   /** In a cluster: a lower bound on the cost that the fleet has charged for this run, in micro-USD. */
   readonly counted?: number;

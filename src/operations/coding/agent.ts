@@ -108,7 +108,7 @@ export function codingAgent(name: string, options: CodingAgentOptions): CodingAg
     ...metered(baseAgent),
     contract,
     nodeLabels: async () => ((await tryWorkplace()) === null ? {} : label),
-    /** Removes runs that were left on this node when their tasks started again elsewhere. */
+    /** Releases runs that were left on this node when their tasks started again elsewhere. */
     async tidyNode(node) {
       const place = await tryWorkplace();
       if (place !== null) await (await import('./lost-runs.ts')).removeLostRuns(place, contract, node);

@@ -44,7 +44,7 @@ export interface CodingRequest {
    * merged first. If they rewrite or delete it, the task continues from what they left.
    */
   readonly branch?: string;
-  /** Removes the run and everything that is kept for the key. */
+  /** Removes the task's state and its runs. Runs on other nodes of a cluster stay until `skein runs prune`. */
   readonly forget?: true;
   /** With `forget`: also deletes `branch` on the remote, unless it has commits that the task has not seen. */
   readonly deleteBranch?: true;

@@ -9,8 +9,8 @@ import { costSoFar, type TaskState } from './task-state.ts';
 import type { Workplace } from './workplace.ts';
 
 /**
- * Reports each lost run's cost to the fleet, and removes the run. `workplace` is the coding agent's repository on this machine. Other
- * fleets may use the repository, so only this cluster's runs are checked. Throws if a run could not be removed.
+ * Reports each lost run's cost to the fleet, and releases the run. `workplace` is the coding agent's repository on this machine. Other
+ * fleets may use the repository, so only this cluster's runs are checked. Throws if a run could not be released.
  */
 export async function removeLostRuns(workplace: Workplace, contract: Contract, node: NodeUpkeep): Promise<void> {
   const problems: string[] = [];

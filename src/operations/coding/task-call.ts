@@ -87,7 +87,7 @@ export class TaskCall {
   }
 
   /**
-   * Returns the task's current run, or null if it is not on this machine. Also removes the task's runs here that a later run has
+   * Returns the task's current run, or null if it is not on this machine. Also drops the task's runs here that a later run has
    * replaced or that never started.
    */
   async findCurrentRun(): Promise<CurrentRun | null> {

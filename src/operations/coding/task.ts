@@ -183,6 +183,8 @@ export function forgetStep(call: TaskCall): Promise<CodingVerdict> {
     const wantsDeletion = deleteBranch === true && pushed !== undefined && pushed.branch === branch;
     if (wantsDeletion && (await call.remoteTip()) === pushed.commit) await remote.delete(branch, pushed.commit, call.signal);
     for (const { run, id } of call.workplace.runsForConversation(conversation)) await call.drop(run, id);
+    // A supervisor forgets every finished task, without a person's request.
+    if (call.workplace.supervisor === undefined) await call.workplace.removeProof(conversation, call.runs);
     if (pushed !== undefined) await remote.untrack(pushed.branch);
 
     const last = runId === null ? call.state : withCost(call.state, runId, running);

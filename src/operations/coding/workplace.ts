@@ -19,6 +19,8 @@ import type { CodingAgentOptions, RunSettings } from './options.ts';
 import { Remote } from './remote.ts';
 import { agentServices } from '../../features/fleet/engine/execution/context-services.ts';
 
+type AgentRun = RunCaller & { readonly run: string; readonly version: string };
+
 export class Workplace {
   readonly name: string;
   readonly runs: Runs;
@@ -115,13 +117,18 @@ export class Workplace {
     if (!this.#lastSteps.has(task)) await this.#enqueue(task, work);
   }
 
-  /** Ends the use of a run. A supervisor does that without a person's request, so the run's proof then stays. */
+  /** Ends the use of a run. Its proof stays, unless it never started. */
   async drop(run: string, runs: Runs = this.runs): Promise<void> {
     const { branch, calls } = readCaller(this.places, run) ?? {};
     if (branch !== undefined) await this.remote.untrack(branch);
-    const keepsProof = this.supervisor !== undefined && calls !== undefined;
-    orRetry<unknown>(await (keepsProof ? releaseRun(siteOf(runs), run) : runs.drop(run, { force: true })));
+    orRetry<unknown>(await (calls === undefined ? runs.drop(run, { force: true }) : releaseRun(siteOf(runs), run)));
     this.#callers.delete(run);
+  }
+
+  /** Removes what `drop` has kept of a task's runs. `conversation` is the task's unique id. */
+  async removeProof(conversation: string, runs: Runs): Promise<void> {
+    const kept = this.#allRuns().filter((caller) => caller.conversation === conversation);
+    for (const { run } of kept) orRetry(await runs.drop(run, { force: true }));
   }
 
   #enqueue<T>(task: string, step: () => Promise<T>): Promise<T> {
@@ -147,8 +154,12 @@ export class Workplace {
     return storeVersion(this.places.store(run));
   }
 
-  /** The runs of all this agent's tasks, oldest first. */
-  ownedRuns(): (RunCaller & { readonly run: string; readonly version: string })[] {
+  /** The runs that this agent's tasks still use, oldest first. */
+  ownedRuns(): AgentRun[] {
+    return this.#allRuns().filter(({ isReleased }) => isReleased !== true);
+  }
+
+  #allRuns(): AgentRun[] {
     const directory = join(this.places.home, 'runs');
     const names = statSync(directory, { throwIfNoEntry: false }) === undefined ? [] : readdirSync(directory);
     const runs = names.filter((name) => /^\d+$/.test(name)).toSorted((a, b) => Number(a) - Number(b));
@@ -163,9 +174,7 @@ export class Workplace {
     });
 
     this.#callers = new Map(entries);
-    return entries.flatMap(([run, { version, caller }]) =>
-      caller?.agent === this.name && caller.isReleased !== true ? { ...caller, run, version } : [],
-    );
+    return entries.flatMap(([run, { version, caller }]) => (caller?.agent === this.name ? { ...caller, run, version } : []));
   }
 }
 

@@ -83,6 +83,28 @@ it('takes a task through conversation, merge, push, explanation and complete era
   expect(await definition.replay({ home: at('home') })).toMatchObject({ differing: 0, missing: 0 });
 });
 
+it('keeps the proof of a replaced run until the task is forgotten', async () => {
+  const { top, at, clone } = scene();
+  const app = await opened(team(top).definition, { home: at('home') });
+  const call = (more) => app.call(Job, { request: { ...TASK, branch: 'work', ...more } });
+  const runs = await runsOf(top);
+  const first = await call();
+  const { root } = (await runs.verify('1')).value;
+
+  const copy = clone();
+  git(copy, 'checkout', '-q', 'work');
+  git(copy, 'commit', '-q', '--amend', '-m', 'Rewritten by a person');
+  git(copy, 'push', '-qf');
+  expect(await call({ reply: { text: 'USE beta', by: 'reviewer' } })).toMatchObject({ state: 'landed', run: '2', costUsd: 0.5 });
+  expect((await runs.verify('1')).value).toMatchObject({ sound: true, root });
+  expect(git(top, 'for-each-ref', '--contains', first.commit)).toContain('refs/skein/1/');
+  expect(await runs.prune({ keep: 0, days: 0, dryRun: true })).toEqual(['1']);
+
+  await call({ forget: true });
+  expect(readdirSync(join(top, '.skein/runs'))).toEqual([]);
+  expect(git(top, 'for-each-ref')).not.toContain('skein/');
+});
+
 it('lands a code comment that a reviewer requests as a follow-up, even in a new run, and can still explain a removed run', async () => {
   const { top, at, origin } = scene();
   writeFileSync(at('agent.sh'), 'if [ -e a.js ]; then echo // A comment. >> a.js; else echo "export const a = 1;" > a.js; fi');
