@@ -5,9 +5,10 @@ import { withAncestors } from '../../core/protocol/halts/halt-order.ts';
 import { gitStateDirectory } from '../../runtime/embedded/git-state.ts';
 import { repositoryPlaces } from '../../runtime/embedded/places.ts';
 import { escapesHalt, isClusterNode, otherHomes } from '../../platform/halt/working-trees.ts';
+import { awaitCheck, findRunningChecks } from '../../platform/halt/running-checks.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
-import type { HaltReport, HaltRequest } from '../../platform/halt/types.ts';
+import type { HaltAnswer, HaltReport, HaltRequest } from '../../platform/halt/types.ts';
 import { haltScopes } from '../../features/run/halt-scopes.ts';
 import { type Site, storedRun, isKnownRun, allRunAgents } from './run-records.ts';
 
@@ -27,7 +28,10 @@ export async function orderHalt(site: Site, request: HaltRequest): Promise<Outco
   const trees = otherSites(site).filter(({ places }) => !nodes.includes(places.home));
   // Each tree's own key may halt it, and has no passphrase.
   const orderingOthers = trees.map(async (tree) => ({ tree, ordered: await orderInTree(tree, { ...order, key: null }) }));
-  const [own, others] = await Promise.all([ordering, Promise.all(orderingOthers)]);
+  const began = performance.now();
+  const stoppingChecks = findRunningChecks(site.repository, request.scope).map((check) => awaitCheck(check, site.repository));
+  const [own, others, checks] = await Promise.all([ordering, Promise.all(orderingOthers), Promise.all(stoppingChecks)]);
+  const checksMs = checks.length === 0 ? 0 : Math.round(performance.now() - began);
 
   const reached = others.flatMap(({ tree, ordered }) => (ordered.ok ? [{ top: tree.repository, report: ordered.value }] : []));
   if (!own.ok) {
@@ -36,7 +40,7 @@ export async function orderHalt(site: Site, request: HaltRequest): Promise<Outco
   }
   const failed = others.filter(({ ordered }) => !ordered.ok).map(({ tree }) => tree.places.home);
   const missed = [...failed, ...nodes.filter((node) => escapesHalt(node, request))];
-  return { ok: true, value: combineReports(own.value, reached, missed) };
+  return { ok: true, value: combineReports(own.value, reached, missed, { answers: checks, waitedMs: checksMs }) };
 }
 
 function otherSites(site: Site): Site[] {
@@ -58,24 +62,27 @@ async function orderInTree(site: Site, request: HaltRequest): Promise<Outcome<Ha
   return unknown === null ? ordered : { ok: true, value: { ...ordered.value, unknown } };
 }
 
-/** Adds the reports of the other trees to this tree's. `missed` are the state directories that were not halted. */
+/** Adds the other trees' reports and the checks' answers to this tree's. `missed` are the state directories that were not halted. */
 function combineReports(
   own: HaltReport,
   others: readonly { readonly top: string; readonly report: HaltReport }[],
   missed: readonly string[],
+  checks: { readonly answers: readonly HaltAnswer[]; readonly waitedMs: number },
 ): HaltReport {
   const reports = [own, ...others.map(({ report }) => report)];
   const otherAnswers = others.flatMap(({ top, report }) => report.answers.map((answer) => ({ ...answer, workingTree: top })));
-  const answers = [...own.answers, ...otherAnswers];
+  const answers = [...own.answers, ...otherAnswers, ...checks.answers];
   const isAcknowledged = answers.length > 0 && answers.every(({ acknowledged }) => acknowledged);
   const unreached = [...reports.flatMap((report) => report.unreached ?? []), ...missed];
-  const matchesNothing = reports.every((report) => report.unknown !== undefined);
+  const matchesNothing = checks.answers.length === 0 && reports.every((report) => report.unknown !== undefined);
 
   const { unknown: _unknown, ...base } = own;
   return {
     ...base,
     answers,
-    acknowledgedMs: isAcknowledged ? Math.max(...reports.map(({ acknowledgedMs }) => acknowledgedMs ?? 0)) : null,
+    acknowledgedMs: isAcknowledged
+      ? Math.max(checks.waitedMs, ...reports.map(({ acknowledgedMs }) => acknowledgedMs ?? 0))
+      : null,
     fenced: reports.reduce((sum, { fenced }) => sum + fenced, 0),
     ...(others.length > 0 && { workingTrees: others.map(({ top }) => top) }),
     ...(unreached.length > 0 && { unreached }),

@@ -34,7 +34,7 @@ import type { Explanation, ExplanationLine, Outcome, Problem } from '../types.ts
 import type { HaltAnswer, HaltReport, HaltRequest, HaltRow, OperatorsReport, ResumeReport } from './types.ts';
 import { hasHaltRecord } from '../../runtime/embedded/halt/copy.ts';
 
-const ACKNOWLEDGED_MS_MAX = 5000; // after this, a process that has not acknowledged is reported and its programs are killed
+export const ACKNOWLEDGED_MS_MAX = 5000; // after this, a process that has not acknowledged is reported and its programs are killed
 const POLL_MS = 10;
 const LIST_COMMAND = 'skein halt --list';
 

@@ -1,6 +1,9 @@
 /** Locates the state that Skein keeps in git's own directory, where `git clean -fdx` does not reach. It needs no git program. */
 import { accessSync, constants, existsSync, mkdirSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
+import { writeAtomicSync } from './atomic-file.ts';
+
+const MAIN_TREE_FILE = 'main-working-tree';
 
 /** The git directory of the working tree `top`, and the one that all working trees share. Neither need exist. */
 export function gitDirectories(top: string): { readonly own: string; readonly common: string } {
@@ -20,7 +23,8 @@ export function otherWorkingTrees(top: string): string[] {
     return { directory, top: dirname(resolve(directory, readOrEmpty(join(directory, 'gitdir')).trim())) };
   });
   // A deleted tree's path may belong to another repository by now, and a bare repository has no main tree.
-  return [{ directory: common, top: dirname(common) }, ...trees]
+  const mainTops = new Set([dirname(common), recordedMainTree(common)]);
+  return [...[...mainTops].map((main) => ({ directory: common, top: main })), ...trees]
     .filter((tree) => isSamePath(gitDirectories(tree.top).own, tree.directory) && !isSamePath(tree.directory, own))
     .map((tree) => tree.top);
 }
@@ -43,6 +47,24 @@ export function createGitStateDirectory(home: string, which: 'own' | 'common'): 
   } catch {
     return null;
   }
+}
+
+/**
+ * Records where the main working tree is, if its git directory is elsewhere, as for a submodule or with `--separate-git-dir`.
+ * Git keeps no such link for the latter. `state` is the tree's own `gitStateDirectory`.
+ */
+export function recordMainTree(top: string, state: string): void {
+  const { own, common } = gitDirectories(top);
+  if (own !== common || own === resolve(top, '.git') || recordedMainTree(common) === resolve(top)) return;
+  try {
+    writeAtomicSync(join(state, MAIN_TREE_FILE), resolve(top));
+  } catch {
+    // A full disk must not prevent a halt. The next command tries again.
+  }
+}
+
+function recordedMainTree(common: string): string {
+  return readOrEmpty(join(common, 'skein', MAIN_TREE_FILE)) || dirname(common);
 }
 
 function isSamePath(a: string, b: string): boolean {

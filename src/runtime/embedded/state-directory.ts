@@ -1,7 +1,7 @@
 /** Creates Skein's state directory, with private permissions and a `.gitignore`, so that git never shows it. */
 import { chmodSync, mkdirSync, rmdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { basename, join } from 'node:path';
-import { createGitStateDirectory } from './git-state.ts';
+import { basename, dirname, join } from 'node:path';
+import { createGitStateDirectory, recordMainTree } from './git-state.ts';
 import { findHaltCopy } from './halt/copy.ts';
 
 /** Creates the state directory. An existing directory not named `.skein` belongs to the user, and is left unchanged. */
@@ -9,7 +9,8 @@ export function createStateDirectory(directory: string): void {
   const made = mkdirSync(directory, { recursive: true }) !== undefined;
   if (!made && basename(directory) !== '.skein') return;
   makePrivate(directory);
-  createGitStateDirectory(directory, 'own'); // a sandbox can hide only what exists when it starts
+  const gitState = createGitStateDirectory(directory, 'own'); // a sandbox can hide only what exists when it starts
+  if (gitState !== null) recordMainTree(dirname(directory), gitState);
   findHaltCopy(directory)?.restoreKey();
   try {
     writeFileSync(join(directory, '.gitignore'), '*\n', { flag: 'wx' });

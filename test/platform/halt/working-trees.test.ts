@@ -1,5 +1,5 @@
 /** One halt for all working trees of a repository. */
-import { existsSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { agent, defineContract, fleet, Type } from '../../../src/entry/fleet.ts';
@@ -8,6 +8,7 @@ import { CLUSTER_NODE } from '../../../src/platform/halt/automatic-halts.ts';
 import { openHalts } from '../../../src/platform/halt/leases.ts';
 import { appendFollowed } from '../../../src/runtime/embedded/halt/lease-stream.ts';
 import { operatorKey } from '../../../src/platform/halt/halts.ts';
+import { registerCheck } from '../../../src/platform/halt/running-checks.ts';
 import { HaltRegister, repositoryPlaces } from '../../../src/runtime/embedded/index.ts';
 import { opened } from '../../features/fleet/running-fleets.ts';
 import { runInProcess } from '../../features/run/process.ts';
@@ -43,6 +44,52 @@ it.each([[[]], [['run/1']]])('skein halt %j stops the run of another working tre
   expect(JSON.parse(stdout).answers).toMatchObject([{ workingTree: other, acknowledged: true, stopped: [expect.any(String)] }]);
   expect(code).toBe(0);
   expect((await live.ended).run.phase).toBe('stopped');
+});
+
+it.each([
+  ['--separate-git-dir', (top) => (git(top, 'init', '-q', '--separate-git-dir', '../elsewhere.git'), top)],
+  [
+    'a submodule',
+    (top) => {
+      const parent = repository('parent', {});
+      git(parent, '-c', 'protocol.file.allow=always', 'submodule', 'add', '-q', top, 'module');
+      return join(parent, 'module');
+    },
+  ],
+])('halts and resumes the main tree of %s from a linked tree', async (_name, arrange) => {
+  const top = arrange(repository('trees', { 'skein.yaml': 'checks: ["true"]\n' }));
+  const [main, linked] = await Promise.all([fleetOf(top), fleetOf(addTree(top, 'other'))]);
+  await main.halts();
+
+  expect((await linked.halt(HALT)).value.workingTrees).toEqual([top]);
+  await linked.resumeHalt('halt/1', '');
+  expect(await active(main)).toEqual([]);
+});
+
+it('waits for skein check in a tree that has no state directory', async () => {
+  const top = repository('trees', { 'skein.yaml': 'checks: ["true"]\n' });
+  const other = addTree(top, 'other');
+  const beats = join(dirname(top), 'beats');
+  writeFileSync(join(other, 'new.txt'), 'a change\n');
+  const checking = runInProcess(other, ['check', '--no-sandbox', '--check', `while :; do echo >>${beats}; sleep 0.02; done`]);
+  await until(() => existsSync(beats));
+
+  const { code, stdout } = await runInProcess(top, ['halt']);
+  const beatsAtExit = statSync(beats).size;
+  expect(JSON.parse(stdout).answers).toMatchObject([{ workingTree: other, acknowledged: true, stopped: ['the check'] }]);
+  expect(code).toBe(0);
+  expect((await checking).code).toBe(3);
+  expect(statSync(beats).size).toBe(beatsAtExit);
+});
+
+it('exits with 1 if a check does not stop, unless the halt does not concern it', async () => {
+  const { top } = await twoTrees();
+  onTestFinished(registerCheck(top).leave);
+  expect((await runInProcess(top, ['halt', 'client/a'])).code).toBe(0);
+
+  const { code, stdout } = await runInProcess(top, ['halt']);
+  expect(JSON.parse(stdout).answers).toMatchObject([{ acknowledged: false }]);
+  expect(code).toBe(1);
 });
 
 it('exits with 1 if a process of another working tree does not answer', async () => {

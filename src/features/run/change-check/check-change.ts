@@ -6,6 +6,7 @@ import { existsSync, mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Halts } from '../../../platform/halt/halts.ts';
+import { registerCheck } from '../../../platform/halt/running-checks.ts';
 import { haltsOfOtherTrees } from '../../../platform/halt/working-trees.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import type { Problem } from '../../../platform/types.ts';
@@ -33,6 +34,11 @@ const INTERRUPTED: Problem = { kind: 'policy', what: 'the check was interrupted'
 
 /** Throws `ProblemError` if the check is halted or interrupted, or if nothing can judge the change. */
 export async function checkChange(job: CheckJob): Promise<CheckReport> {
+  const registration = registerCheck(job.request.cwd);
+  return checkUntilHalted(job, registration).finally(registration.leave);
+}
+
+async function checkUntilHalted(job: CheckJob, registration: ReturnType<typeof registerCheck>): Promise<CheckReport> {
   const repository = job.request.cwd;
   const shared = repositoryPlaces(repository);
   const places = repositoryPlaces(repository, process.env, join(dirname(shared.verdicts), 'check'));
@@ -68,6 +74,7 @@ export async function checkChange(job: CheckJob): Promise<CheckReport> {
     const prepared = await job.prepare();
     if (prepared.spec.reviewer !== undefined) {
       scopes.push(...(await import('../halt-scopes.ts')).haltScopes(prepared.spec, [prepared.spec.reviewer]));
+      registration.setScopes(scopes);
       const refusal = await readHalt();
       if (refusal !== null) throw new ProblemError(refusal);
     }
@@ -92,6 +99,7 @@ export async function checkChange(job: CheckJob): Promise<CheckReport> {
   } finally {
     stop.abort();
     await watching;
+    registration.leave(); // a halt need not wait for the removal of large checkouts
     await removeRunDirectories(run, places).finally(() => lock.close());
   }
 }
