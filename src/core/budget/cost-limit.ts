@@ -15,7 +15,7 @@ export function runCostLimit({ costMax, all }: CostLimits): number | null {
 
 /** Whether the user set a limit for the run or the day. Work of unknown cost is then refused. */
 export function isCostLimitExplicit({ costMax, day }: CostLimits): boolean {
-  return costMax !== null || day !== undefined;
+  return costMax !== null || (day !== undefined && day.from !== 'default');
 }
 
 /** The limit to show beside a run's cost, or null if the user set none. */

@@ -101,6 +101,8 @@ export interface LiveOptions {
   readonly machines?: Machines | null;
   /** A memory to use instead of the repository's. */
   readonly memory?: AgentMemory | undefined;
+  /** Called when another process asks the run to stop. */
+  readonly onStop?: () => void;
 }
 
 /** Opens the run. Rejects with `RunIsLive` or a `busy` `StoreError` if another process has it open. */
@@ -427,7 +429,7 @@ async function serveEndpoints(context: RunContext, parts: RunParts, supervisor: 
 
 /** Returns the function that answers requests on the run's command socket. */
 function commandHandler(
-  { options: { repository, run }, places, metrics, lag }: RunContext,
+  { options: { repository, run, onStop }, places, metrics, lag }: RunContext,
   { host, memory, secrets }: RunParts,
   supervisor: SupervisorClient,
   watch: RunWatch,
@@ -452,9 +454,11 @@ function commandHandler(
         return answerLiveDiff(repository, requireView(host), request, (text) => secrets.mask(text));
       }
       case 'drain':
+        onStop?.();
         await host.send(work.DrainIntent, { run });
         return { ok: true };
       case 'kill':
+        onStop?.();
         await host.send(work.KillIntent, { run });
         return { ok: true };
       case 'review':

@@ -15,6 +15,8 @@ import { allRunAgents, runsWithStore, type Site, storedRun } from './run-records
 
 type DailyBudget = Omit<NonNullable<work.Limits['day']>, 'ceiling'>;
 
+const SHARE_MIN = 1_000_000; // 1 USD
+
 /**
  * Reserves a session's share of the daily budget, and returns the limits with that share. `spent` is what the run has cost so
  * far. A refusal suggests a higher budget after the words `again`.
@@ -35,8 +37,11 @@ export async function withinDailyBudget(
   const own = runCostLimit(limits);
   const amount = own === null ? null : Math.max(0, own - spent);
   const least = Math.min(...agents.map(({ attemptPrice }) => attemptPrice ?? 0));
+  // A share must pay for the next attempt and its review. No attempt has cost more than the whole run so far.
+  const flatPrices = agents.reduce((sum, { attemptPrice }) => sum + (attemptPrice ?? 0), 0);
+  const shareMin = day.from === 'default' ? Math.max(SHARE_MIN, flatPrices, spent) : undefined;
   const store = { path: site.places.money, runs: () => readRuns(site) };
-  const left = await reserveDailyBudget(store, { run, amount, least, again }, day.max);
+  const left = await reserveDailyBudget(store, { run, amount, least, shareMin, again }, day.max);
   if (left.ok) return { ok: true, value: { ...limits, day: { ...day, ceiling: spent + left.value } } };
   return { ok: false, problem: { ...left.problem, details: [...left.problem.details, ...notionalPriceNotes(spec)] } };
 }

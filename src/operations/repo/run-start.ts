@@ -44,10 +44,13 @@ import type {
 import { type Site, runAccess, storedRun, allRunAgents, alreadyRunningProblem } from './run-records.ts';
 import { dropRun, trimOldRuns } from './retention.ts';
 import { withFileBudget, withFileSettings } from './file-settings.ts';
+import { continueAfterShare } from './share-sessions.ts';
 import { startOnce } from './start-once.ts';
 import { storedSandboxProblem } from './stored-sandbox.ts';
 import { withinDailyBudget, withRecordedSpending } from './daily-share.ts';
 import { missingTipTree } from '../../migrations/operations/repo/stored-runs.ts';
+
+type SessionOptions = ResumeOptions & Pick<LiveOptions, 'record'> & Pick<work.Resume, 'isNextShare'>;
 
 export async function prepareRun(site: Site, request: RunRequest): Promise<Outcome<Prepared>> {
   const opened = await openRepository(site.io, site.repository, request.base);
@@ -126,7 +129,7 @@ async function allocateAndOpen(
     await dropRun(site, run, { force: false, isUnused: true });
     return accepted;
   }
-  const live = await openRun(site, {
+  const live = await openSessions(site, prepared.machines ?? [], {
     repository: site.repository,
     run,
     beginning: { kind: 'start', spec: accepted.value },
@@ -163,7 +166,7 @@ export async function resumeRun(
   site: Site,
   run: string,
   changed: ResumeLimits,
-  { listen = null, key = null, machines = [], by = '', failOn }: ResumeOptions = {},
+  { listen = null, key = null, machines = [], by = '', failOn, record = false, isNextShare }: SessionOptions = {},
   message?: work.Reply,
   only: string | undefined = message?.merge?.pick && message.task,
 ): Promise<Outcome<LiveRun>> {
@@ -197,13 +200,15 @@ export async function resumeRun(
   const { activePolicyReference } = await import('../../platform/policy/policy.ts');
   const policy = activePolicyReference(site.repository);
   const sessionLimits = withRemoteSlots(budgetedLimits.value, remoteMachines.value);
-  return openRun(site, {
+  return openSessions(site, machines, {
     repository: site.repository,
     run,
+    record,
     beginning: {
       kind: 'resume',
       limits: sessionLimits,
       standings,
+      ...(isNextShare && { isNextShare }),
       ...(failOn === undefined ? {} : { failOn }),
       ...(message === undefined ? {} : { reply: message }),
       ...(only === undefined ? {} : { only }),
@@ -287,6 +292,18 @@ export async function limitsRaisedBy(site: Site, run: string, changed: ResumeLim
   if (!stored.ok) return stored;
   const { limits } = stored.value.view.run.spec;
   return { ok: true, value: raisedLimits(limits, changedLimits(limits, changed)) };
+}
+
+/** Opens a session. Under the default daily budget, further sessions follow for as long as each gets a share of it. */
+function openSessions(site: Site, machines: readonly string[], options: LiveOptions): Promise<Outcome<LiveRun>> {
+  const { run, limits, listen = null, record = false } = options;
+  if (limits.day?.from !== 'default') return openRun(site, options);
+
+  const sameLimits = costLimitsOnly({ costDayMax: limits.day.max, costDayFrom: 'default' });
+  return continueAfterShare(
+    (onStop) => openRun(site, { ...options, onStop }),
+    () => resumeRun(site, run, sameLimits, { listen, record, machines, isNextShare: true }),
+  );
 }
 
 async function openRun(site: Site, options: LiveOptions): Promise<Outcome<LiveRun>> {

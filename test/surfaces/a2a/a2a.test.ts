@@ -53,8 +53,8 @@ const messageText = (of: Message | undefined): string => {
   return content?.$case === 'text' ? content.value : '';
 };
 
-async function serve(): Promise<number> {
-  served = spawn(process.execPath, args, { cwd: top, stdio: ['ignore', 'pipe', 'inherit'] });
+async function serve(cwd = top, words = args): Promise<number> {
+  served = spawn(process.execPath, words, { cwd, stdio: ['ignore', 'pipe', 'inherit'] });
   const [line] = (await once(served.stdout!.setEncoding('utf8'), 'data')) as [string];
   const ready = JSON.parse(line) as { url: string; token: string; waiting: number };
   ({ url, token } = ready);
@@ -70,7 +70,7 @@ async function serve(): Promise<number> {
   return ready.waiting;
 }
 
-beforeAll(serve, 120_000);
+beforeAll(() => serve(), 120_000);
 
 afterAll(async () => {
   served.kill('SIGINT');
@@ -222,4 +222,17 @@ describe('skein a2a', () => {
     const { status } = await client.sendMessage(request);
     expect(messageText(status.message)).toContain('CODEOWNERS');
   });
+});
+
+it('stops starting tasks at 20 USD a day', { timeout: 120_000 }, async () => {
+  served.kill('SIGINT');
+  await once(served, 'close');
+  const settings = 'checks: ["true"]\nagents:\n  dear: { command: "date +%N >note.txt", price: 15 }\n';
+  await serve(repository('a2a-daily', { 'skein.yaml': settings }), [BIN, 'a2a', '--agent', 'dear']);
+
+  const first = await waitForTask(await send('Write a note'), isOver);
+  expect(first.status.state).toBe(TaskState.TASK_STATE_COMPLETED);
+  const second = await waitForTask(await send('Write another'), isOver);
+  expect(second.status.state).toBe(TaskState.TASK_STATE_FAILED);
+  expect(messageText(second.status.message)).toBe('the daily budget of 20.00 USD has 5.00 USD left, too little for one attempt');
 });

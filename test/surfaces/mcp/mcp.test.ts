@@ -112,6 +112,17 @@ describe('skein mcp', () => {
     expect(await run('Write another')).toMatchObject({ landed: 1, limits: { costDayMax: 40_000_000 } });
   });
 
+  it('starts a second run while the first works', { timeout: 120_000 }, async () => {
+    const project = repository('mcp-shared', {
+      'skein.yaml': `checks: ["true"]\nagents:\n  a: { command: 'case "$SKEIN_TASK" in Wait*) sleep 100;; esac; date +%N >note.txt', price: 2 }\n`,
+    });
+    const client = await connectIn(project, ['--run', '--agent', 'a']);
+
+    expect((await call(client, 'run', { tasks: ['Wait'], wait_s: 1 })).said).toMatchObject({ run: '1' });
+    expect((await call(client, 'run', { tasks: ['Write a note'] })).said).toMatchObject({ run: '2', landed: 1 });
+    expect((await call(client, 'status', { of: '1' })).said).toMatchObject({ state: 'live' });
+  });
+
   it("shows a change that needs review, which the task's text cannot waive", async ({ annotate }) => {
     await annotate('a whole run');
     const client = await connect('--run', '--agent', 'echo "* @me" > CODEOWNERS', '--max-minutes', '1');

@@ -67,6 +67,8 @@ const Resume = Type.Object(
     reply: Type.Optional(Reply),
     /** Set if the session is started only to resolve a conflict of this task. No other task starts. */
     only: Type.Optional(Name),
+    /** Set if the last session stopped only for its share of the daily budget. This one keeps its deadline, and retries nothing. */
+    isNextShare: Type.Optional(Type.Literal(true)),
     /** The tasks that a person has dismissed. The session does not continue them. */
     dismissed: Type.Optional(Type.Array(Name)),
     /** The person for whom a server resumed the run. */

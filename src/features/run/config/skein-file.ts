@@ -411,7 +411,7 @@ export const SkeinFile = Type.Object(
             Usd,
           ),
           'cost-day': option(
-            "Budget of all the repository's runs per 24 hours in USD. Default: no limit; 20 per UTC day in `skein watch`.",
+            "Budget of all the repository's runs per 24 hours in USD. Default: no limit; 20 in `skein mcp --run` and `skein a2a`, and 20 per UTC day in `skein watch`.",
             Usd,
           ),
           run: option('Limits for all processes of a run together.', RunAmounts),

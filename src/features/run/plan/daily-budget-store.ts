@@ -19,6 +19,8 @@ export interface BudgetUse {
   readonly spent: number;
   /** The amount that is reserved but not spent yet, which is 0 once the run has ended. */
   readonly open: number;
+  /** Set if `open` is only the rest of a run's default limit, which does not hold up the runs under the default daily budget. */
+  readonly isDefaultLimit?: true;
   /** The time of the oldest spending that still counts. */
   readonly at: Millis;
   /** The run's last activity, if later than `at`. Without the run's records, all of `spent` counts for 24 hours from then. */

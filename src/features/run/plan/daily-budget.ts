@@ -28,14 +28,19 @@ export interface BudgetRequest {
   readonly amount: number | null;
   /** The smallest useful amount. With less, no attempt could start. */
   readonly least: number;
+  /**
+   * Set under the default daily budget, of which a run takes only half of what is left, so that others can start. It takes this
+   * amount if that is more.
+   */
+  readonly shareMin?: number | undefined;
   /** In a refusal, the words before the flag that raises the budget. */
   readonly again?: string | undefined;
 }
 
-/** Reserves a share of the daily budget `max` and returns what was left of the budget before, or a refusal if that is too little. */
+/** Reserves a share of the daily budget `max` and returns the most that the run could have taken, or a refusal if that is too little. */
 export async function reserveDailyBudget(
   { path, runs }: DailyBudgetStore,
-  { run, amount, least, again = 'repeat the command with' }: BudgetRequest,
+  { run, amount, least, shareMin, again = 'repeat the command with' }: BudgetRequest,
   max: number,
 ): Promise<Outcome<number>> {
   return updateSharedState<Outcome<number>>(path, async (before) => {
@@ -50,7 +55,8 @@ export async function reserveDailyBudget(
     }
 
     const own = { at: now, ...state[run], spent: state[run]?.spent ?? 0, open: 0 };
-    const used = Object.entries({ ...state, [run]: own }).filter(([, { spent, open }]) => spent + open > 0);
+    const stored = Object.entries({ ...state, [run]: own }).filter(([, { spent, open }]) => spent + open > 0);
+    const used = shareMin === undefined ? stored : stored.flatMap(withoutDefaultLimit);
     const left = max - used.reduce((sum, [, { spent, open }]) => sum + spent + open, 0);
     if (left < Math.max(1, least)) {
       const details = used.map(([each, { spent, open }]) => {
@@ -68,15 +74,21 @@ export async function reserveDailyBudget(
       return [null, refuse({ kind: 'policy', what, details: [...details, ...wait], next: raise })];
     }
 
-    const share = Math.min(amount ?? left, left);
+    const available = shareMin === undefined ? left : Math.min(left, Math.max(shareMin, Math.ceil(left / 2)));
+    const share = Math.min(amount ?? available, available);
     return [
-      { ...Object.fromEntries(used), [run]: { ...own, open: share, taken: { sittings, by: ownIdentity(), at: now } } },
-      { ok: true, value: left },
+      { ...Object.fromEntries(stored), [run]: { ...own, open: share, taken: { sittings, by: ownIdentity(), at: now } } },
+      { ok: true, value: available },
     ];
   }).catch((error: unknown) => {
     if (!(error instanceof RegisterError)) throw error;
     return refuse({ kind: 'missing', what: `the daily budget cannot be read: ${error.message}`, next: '' });
   });
+}
+
+function withoutDefaultLimit([run, use]: [string, BudgetUse]): [string, BudgetUse][] {
+  if (use.isDefaultLimit !== true || use.taken !== undefined) return [[run, use]];
+  return use.spent > 0 ? [[run, { ...use, open: 0 }]] : [];
 }
 
 /**
@@ -150,6 +162,7 @@ export function budgetUseByRun(view: RunView, isLive: boolean, now: Millis): Bud
   return {
     spent: recent.reduce((sum, { cost }) => sum + cost, 0),
     open: maySpend ? Math.max(0, (costLimit(limits) ?? 0) - spentBy(view)) : 0,
+    ...(maySpend && limits.costMax === null && limits.day === undefined && { isDefaultLimit: true }),
     at: recent.reduce((first, { at }) => Math.min(first, at), now),
   };
 }

@@ -2,7 +2,7 @@
  * Tracks the cost and tokens of an agent that works outside a run: it drafts a task file, or reviews a change for `skein check`. The
  * same limits apply as to a run. The spending also counts towards the daily budget, which all runs of the repository share.
  */
-import { isCostLimitExplicit, shownCostLimit } from '../../../core/budget/cost-limit.ts';
+import { costLimit, isCostLimitExplicit } from '../../../core/budget/cost-limit.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import { allot, type TaskUsage, findExhaustedLimit } from '../../../core/budget/allowance.ts';
 import { formatExceededLimit } from '../../../core/budget/limit-text.ts';
@@ -55,7 +55,7 @@ export class StandaloneSpending {
     this.#spec = { run, agents: [agent], limits };
     this.#agent = agent;
     this.#places = places;
-    this.#hasEntry = isCostLimitExplicit(limits); // with a cost limit, a share of the daily budget may already be reserved
+    this.#hasEntry = reservedLimit(limits) > 0; // with a cost limit, a share of the daily budget may already be reserved
   }
 
   /** Returns the budget of the next attempt (null if unlimited), or a refusal that names the limit which was reached. */
@@ -125,7 +125,7 @@ export class StandaloneSpending {
    */
   async #record(running: number | null): Promise<void> {
     const spent = this.spent + (running ?? this.#agent.attemptPrice ?? 0);
-    await this.#write(spent, Math.max(0, (shownCostLimit(this.#spec.limits) ?? 0) - spent));
+    await this.#write(spent, Math.max(0, reservedLimit(this.#spec.limits) - spent));
   }
 
   /** Records the total, and releases the rest of the reservation. */
@@ -150,4 +150,9 @@ export class StandaloneSpending {
       ]);
     await (this.#saving = this.#saving.then(save, save));
   }
+}
+
+/** What a job sets aside in the daily budget. The default limit of a run sets nothing aside. */
+function reservedLimit(limits: work.Limits): number {
+  return limits.costMax === null && limits.day === undefined ? 0 : (costLimit(limits) ?? 0);
 }
