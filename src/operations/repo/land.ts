@@ -54,13 +54,8 @@ export async function land(
   const { by = '', dryRun = false } = options;
   const resolve = resolverFor(site, run, options);
   if (by === '' || dryRun) return landRun({ ...landSite(site), parseChecks }, view, tasks, options, resolve);
-  if (stored.value.reading.owner === null && stored.value.view.run.endedAt === null) {
-    return refuse({
-      kind: 'refused',
-      what: `run ${run} was interrupted, so its ledger cannot record a landing`,
-      next: `skein resume ${run}`,
-    });
-  }
+  const recordable = await checkRecordable(site, run, 'a landing');
+  if (!recordable.ok) return recordable;
   const landed = await landRun({ ...landSite(site), parseChecks }, view, tasks, options, resolve);
   if (!landed.ok || landed.value.how === 'already there') return landed;
   const { branch, from, to, notes = [] } = landed.value;
@@ -70,6 +65,16 @@ export async function land(
   })).catch(errorMessage);
   if (failure === null) return landed;
   return { ok: true, value: { ...landed.value, notes: [...notes, `the ledger may not have this landing: ${failure}`] } };
+}
+
+/** Fails for an interrupted run, whose ledger cannot be opened without restarting its agents. `action` is what would be missing. */
+export async function checkRecordable(site: Site, run: string, action: string): Promise<Outcome<null>> {
+  const stored = await storedRun(site, run);
+  if (!stored.ok) return stored;
+  const isInterrupted = stored.value.reading.owner === null && stored.value.view.run.endedAt === null;
+  if (!isInterrupted) return { ok: true, value: null };
+  const what = `run ${run} was interrupted, so its ledger cannot record ${action}`;
+  return refuse({ kind: 'refused', what, next: `skein resume ${run}` });
 }
 
 function landSite(site: Site): Site & LandSite {
@@ -197,6 +202,9 @@ async function withRecordedActions<T>(
   send: (site: Site & LandSite) => Promise<Outcome<T>>,
   annotate: (value: T, notes: readonly string[]) => T,
 ): Promise<Outcome<T>> {
+  const recordable = await checkRecordable(site, run, 'a push');
+  if (!recordable.ok) return recordable;
+
   const actions: work.OutwardAction[] = [];
   const outcome = await send({ ...landSite(site), onSent: (action) => actions.push(action) }).catch(async (error: unknown) => {
     await recordSent(site, run, actions);

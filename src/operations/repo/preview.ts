@@ -2,7 +2,7 @@
 import { skeinFile } from '../../features/run/config/read.ts';
 import { type Preview, type PreviewLog, startPreview } from '../../features/run/preview/preview.ts';
 import { ProblemError, unwrap } from '../../platform/problem.ts';
-import { recordSent } from './land.ts';
+import { checkRecordable, recordSent } from './land.ts';
 import { runAccess, type Site } from './run-records.ts';
 import { storedSandboxProblem } from './stored-sandbox.ts';
 
@@ -10,6 +10,7 @@ export async function previewTask(site: Site, run: string, task: string, log: Pr
   const { view } = unwrap(await runAccess(site, run).read());
   const problem = await storedSandboxProblem(site, view.run.spec);
   if (problem !== null) throw new ProblemError(problem);
+  unwrap(await checkRecordable(site, run, 'a preview'));
   const { preview = {} } = unwrap(await skeinFile(site.repository));
   const started = await startPreview(site, view, task, typeof preview === 'string' ? { command: preview } : preview, log);
 

@@ -10,7 +10,7 @@ import type { LiveRun, Prepared, RunRequest } from '../../features/run/types.ts'
 import { ProblemError, unwrap } from '../../platform/problem.ts';
 import { userPath } from '../../shared/workspace/environment/env.ts';
 import { withinDailyBudget } from './daily-share.ts';
-import { recordSent } from './land.ts';
+import { checkRecordable, recordSent } from './land.ts';
 import { runAccess, type Site } from './run-records.ts';
 import { startRun } from './run-start.ts';
 import { storedSandboxProblem } from './stored-sandbox.ts';
@@ -33,6 +33,7 @@ export async function openSession(site: Site, run: string, task: string, options
   const { view } = unwrap(await runAccess(site, run).read());
   const problem = await storedSandboxProblem(site, view.run.spec);
   if (problem !== null) throw new ProblemError(problem);
+  unwrap(await checkRecordable(site, run, 'a session'));
 
   const reserve: SessionSite['reserve'] = async (agent) => {
     const name = `session-${randomBytes(4).toString('hex')}`;
