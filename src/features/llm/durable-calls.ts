@@ -176,7 +176,6 @@ export class DurableCalls {
       if (runningStep() === undefined) this.failMessage(error);
       else failRunningStep(error);
     },
-    warn: warnOnce,
   };
 
   /** `sdk` returns the exports of the SDK, among which a stored error finds its class again. */
@@ -320,7 +319,7 @@ export class DurableCalls {
       call,
       undefined,
       undefined,
-      () => countingUsage(`the step ${name}`, this.#account, run),
+      () => countingUsage(this.#account, run),
       () => {},
     )) as Awaited<T>;
   }
@@ -371,7 +370,7 @@ export class DurableCalls {
     if (this.#tools.failure !== undefined) throw this.#tools.failure;
     const fromPage = this.turn && replayClientCall(this.#ctx, call);
     const execute = this.turn?.startTool(call) ?? fromPage ?? given;
-    const run: RunTool = (...args) => countingUsage(`the tool ${name}`, this.#account, () => execute(...args));
+    const run: RunTool = (...args) => countingUsage(this.#account, () => execute(...args));
     const { toolSteps: byName = {} } = this.#options;
     const options = Object.hasOwn(byName, name) ? byName[name] : undefined;
     const show = (output: unknown): void =>

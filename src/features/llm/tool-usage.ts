@@ -22,7 +22,7 @@ export interface UsageReport {
  * guardrail, once for each response. It adds to everything else that is counted.
  *
  * @throws SkeinError with the code `not-in-step` outside a tool or a guardrail that an adapter runs; use `ctx.spend` there.
- * @throws NonRetryableError if the report is invalid. The message becomes a dead letter.
+ * @throws NonRetryableError if the report is invalid, or is made outside a step. The message becomes a dead letter.
  * @example
  * const { model, usage } = await openai.responses.create({ model: 'gpt-5', input });
  * reportUsage({ model, inputTokens: usage?.input_tokens, outputTokens: usage?.output_tokens });
@@ -42,8 +42,12 @@ export function reportUsage(usage: UsageReport): void {
     }
     const report = modelSpend(usage, { model, price: usd === undefined ? findPrice(model) : undefined });
     spend(asSeparate(report));
-    tool.reportedModels.add(model);
-    if (runningStep() === undefined) tool.warn(model, 'outside a step, so each replay repeats it uncounted; call it in ctx.step');
+    tool.hasReportedUsage = true;
+    if (runningStep() === undefined) {
+      throw new Error(
+        `reportUsage: ${model} is reported outside a step, so each replay would repeat its call uncounted: call and report it in ctx.step`,
+      );
+    }
   } catch (cause) {
     const error = new NonRetryableError(errorMessage(cause), { cause });
     fail(error);
@@ -51,9 +55,9 @@ export function reportUsage(usage: UsageReport): void {
   }
 }
 
-/** Runs a tool or a guardrail, and charges its calls as they end. `name` is its name in warnings. */
-export function countingUsage<T>(name: string, account: UsageAccount, run: () => T): Promise<Awaited<T>> {
-  return new ObservedCalls(name, true, account).run(run);
+/** Runs a tool or a guardrail, and charges its calls as they end. */
+export function countingUsage<T>(account: UsageAccount, run: () => T): Promise<Awaited<T>> {
+  return new ObservedCalls(true, account).run(run);
 }
 
 /** Notes that the AI SDK is going to report a response which `durable` has counted. */

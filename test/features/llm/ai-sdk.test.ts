@@ -371,7 +371,7 @@ describe('budget accounting for embeddings, images and model calls inside tools'
   };
   const paint = (ctx) => ai.generateImage(durable(ctx, { model: painter, prompt: 'A cat' }, { pricePerImage: 0.25 }));
 
-  /** Runs a model that calls the tool once. Returns what was spent, and the warnings that name the tool. */
+  /** Runs a model that calls the tool once. Returns what was spent, and the warnings. */
   async function runTool(name, isStep, makeExecute) {
     const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
     onTestFinished(() => warn.mockRestore());
@@ -382,7 +382,7 @@ describe('budget accounting for embeddings, images and model calls inside tools'
       return (await ai.generateText(durable(ctx, settings, { toolSteps: isStep ? {} : { [name]: false } }))).text;
     });
     expect(result).toBe('Done');
-    return { spent, warnings: warn.mock.calls.map(([text]) => String(text)).filter((text) => text.includes(`tool ${name} `)) };
+    return { spent, warnings: warn.mock.calls.map(([text]) => String(text)) };
   }
 
   it('charges both an image generated through durable() and an unwrapped model call in the same tool', async () => {
@@ -416,7 +416,6 @@ describe('budget accounting for embeddings, images and model calls inside tools'
     doEmbed: async () => ({ embeddings: [[1]], usage: { tokens: 7 }, warnings: [] }),
   };
 
-  const withTelemetry = (telemetry) => (_, inner) => async () => void (await ai.generateText({ ...inner, telemetry }));
   const remoteImage = async () => ({
     model: createOpenAICompatible({ name: 'mock', baseURL: (await modelServer(() => ({ image: 'Bw==' }))).url }).imageModel(
       'painter',
@@ -442,6 +441,7 @@ describe('budget accounting for embeddings, images and model calls inside tools'
     ],
     ['streaming', true, (_, inner) => () => ai.streamText(inner).text, 360, 0],
     ['stepped', false, (ctx, inner) => () => ctx.step('check', async () => void (await ai.generateText(inner))), 360, 0],
+    ['unreported', true, () => async () => void (await speak()), 240, 0.0015],
     ['speech', true, () => async () => void [await speak(), reportUsage({ model: 'speaker', usd: 0.5 })], 240, 0.5],
     [
       'embeddings',
@@ -459,34 +459,6 @@ describe('budget accounting for embeddings, images and model calls inside tools'
       expect(await runTool(name, isStep, makeExecute)).toEqual({ spent: { tokens, usd }, warnings: [] });
     },
   );
-
-  it("does not mistake an identifier in a tool's source for a model call", async () => {
-    expect((await runTool('help', true, () => () => 'Use generateImage')).warnings).toEqual([]);
-  });
-
-  it('charges a model call that a tool makes outside a step, and warns that a replay repeats it', async () => {
-    const { url, requests } = await modelServer();
-    const execute = async () => void (await ai.generateText({ model: aiModel(url), prompt: 'check' }));
-    const { spent, warnings } = await runTool('plain', false, () => execute);
-    expect(requests.length).toBeGreaterThan(1);
-    expect(spent.tokens).toBe(240 + 120 * requests.length);
-    expect(warnings).toEqual([expect.stringContaining('each replay repeats')]);
-  });
-
-  it.each([
-    ['speech', true, () => async () => void (await speak()), 'reportUsage'],
-    ['image', true, () => async () => void (await ai.generateImage(await remoteImage())), 'budgets do not count'],
-    [
-      'parallel',
-      true,
-      (_, inner) => async () => void (await Promise.all([ai.generateImage(await remoteImage()), ai.generateText(inner)])),
-      'budgets do not count',
-    ],
-    ['silent', true, withTelemetry({ isEnabled: false }), 'budgets do not count'],
-    ['traced', true, withTelemetry({ integrations: [] }), 'budgets do not count'],
-  ])('warns of the %s call of a tool, which it cannot count', async (name, isStep, makeExecute, warning) => {
-    expect((await runTool(name, isStep, makeExecute)).warnings).toEqual([expect.stringContaining(warning)]);
-  });
 
   it.each(['a sub-agent with tools', 'a sleep'])(
     'refuses %s inside a tool that runs as a step, and names the toolSteps setting that allows it',

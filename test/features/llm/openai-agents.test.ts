@@ -206,7 +206,9 @@ describe('a replay', () => {
         session = { 'a new object': make('ann'), 'a shared one': shared(make()) }[kind] ?? session;
         throw new Error('fails after the erasure');
       });
-      expect(await app.call(Ask, 'hello')).toEqual([]);
+      const outcome = await app.call(Ask, 'hello').catch(({ message }) => message);
+      expect(outcome).toEqual(kind === 'a new object' ? expect.stringContaining('a replay got a new MemorySession') : []);
+      expect(await session.getItems()).toEqual([]);
     },
   );
 
@@ -441,10 +443,9 @@ describe('a sub-agent', () => {
     expect((await spent(app)).tokens).toBe(600);
   });
 
-  it('causes a warning if its cost cannot be charged because the message began under an earlier release', async () => {
-    const { url } = await modelServer(delegating);
-    const [runner, warn] = [openaiRunner(url), vi.spyOn(process, 'emitWarning').mockImplementation(() => {})];
-    onTestFinished(() => warn.mockRestore());
+  it('is charged in a message that began under an earlier release', async () => {
+    const { url, requests } = await modelServer(delegating);
+    const runner = openaiRunner(url);
     const outer = support({
       tools: [tool('clerk', async () => (await new sdk.Runner(runner).run(support(), 'hi')).finalOutput)],
     });
@@ -452,7 +453,8 @@ describe('a sub-agent', () => {
       await durableRun({ ...ctx, patched: () => false }, outer, prompt, { runner, toolSteps: { clerk: false } });
     });
     await app.call(Ask, 'go');
-    expect(warn).toHaveBeenCalledWith(expect.stringContaining('budgets do not count a run()'), 'SkeinWarning');
+    expect(requests.length).toBeGreaterThan(2);
+    expect((await spent(app)).tokens).toBe(120 * requests.length);
   });
 
   it('is not charged twice if the tool that runs it also reports its usage', async () => {

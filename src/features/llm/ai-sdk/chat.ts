@@ -20,7 +20,7 @@ import { checkToolSteps, type DurableCallOptions } from './settings.ts';
  * and tool call is a stored step, as with `durable`. The agent keeps the history of each chat as its state. Serve it with
  * `chatHandler`. A tool without `execute` runs in the browser, and the turn waits for the page's `addToolOutput`.
  *
- * @throws InvalidOptionError if an option is invalid, or its budget is in dollars and its model has no known price.
+ * @throws InvalidOptionError if an option is invalid.
  * @example
  * const support = chatAgent('support', { model, instructions, tools: { refund } }, { budget: { usd: 5 } });
  */

@@ -6,7 +6,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { LanguageModel, wrapProvider } from 'ai';
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import { asFinal } from '../../fleet/engine/failures.ts';
-import { toModelUsage } from '../../fleet/engine/spending/ai-sdk-calls.ts';
+import { DURABLE_PROVIDER, toModelUsage } from '../../fleet/engine/spending/ai-sdk-calls.ts';
 import type { DurableCalls } from '../durable-calls.ts';
 import { expectDurableCall } from '../tool-usage.ts';
 import type { ChangedTools } from './changed-tools.ts';
@@ -104,7 +104,11 @@ export function durableModel(
         respond(model, params, false),
     );
   const model = typeof given === 'string' ? defaultProvider().languageModel(given) : given;
-  return sdk().wrapLanguageModel({ model, middleware: { wrapGenerate, wrapStream } });
+  return sdk().wrapLanguageModel({
+    model,
+    providerId: model.provider + DURABLE_PROVIDER,
+    middleware: { wrapGenerate, wrapStream },
+  });
 }
 
 export function defaultProvider(): ReturnType<typeof wrapProvider> {

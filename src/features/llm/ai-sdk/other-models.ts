@@ -1,5 +1,6 @@
 /** Wraps the AI SDK's embedding and image models so that each call is a durable step. */
 import type { EmbeddingModel, ImageModel } from 'ai';
+import { DURABLE_PROVIDER } from '../../fleet/engine/spending/ai-sdk-calls.ts';
 import type { DurableCalls } from '../durable-calls.ts';
 import { expectDurableCall } from '../tool-usage.ts';
 import { defaultProvider, storedMetadata } from './model.ts';
@@ -10,8 +11,10 @@ import { modelSource } from '../../../shared/llm/model-source.ts';
 const EMBEDDINGS_PER_STEP_MAX = 128;
 
 export function durableEmbeddingModel(calls: DurableCalls, given: EmbeddingModel): EmbeddingModel {
+  const embedder = typeof given === 'string' ? defaultProvider().embeddingModel(given) : given;
   return sdk().wrapEmbeddingModel({
-    model: (typeof given === 'string' ? defaultProvider().embeddingModel(given) : given) as never,
+    model: embedder as never,
+    providerId: embedder.provider + DURABLE_PROVIDER,
     middleware: {
       overrideMaxEmbeddingsPerCall: async ({ model }) =>
         Math.min((await model.maxEmbeddingsPerCall) ?? Infinity, EMBEDDINGS_PER_STEP_MAX),

@@ -29,7 +29,7 @@ export interface AgentChatOptions extends DurableRunOptions, ChatOptions<AgentIn
  * Defines an agent that holds conversations, from an `Agent` of the SDK. Each turn starts at that agent and runs as with `durableRun`.
  * The SDK's context defaults to the turn's `ChatMessage`. The history is the agent's state for each chat. Serve it with `chatHandler`.
  *
- * @throws InvalidOptionError if an option is invalid, or its budget is in dollars and its model has no known price.
+ * @throws InvalidOptionError if an option is invalid.
  * @example
  * const support = chatAgent('support', new Agent({ name: 'Support', tools: [refund] }), { budget: { usd: 5 } });
  */

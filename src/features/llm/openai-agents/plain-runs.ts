@@ -5,9 +5,10 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Model, ModelRequest } from '@openai/agents';
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
+import type { Step } from '../../fleet/engine/definition/context.ts';
 import { asFinal } from '../../fleet/engine/failures.ts';
 import { runningStep } from '../../fleet/engine/operations/step-runner.ts';
-import { DurableCalls, type DurableContext, warnOnce } from '../durable-calls.ts';
+import { DurableCalls, type DurableContext } from '../durable-calls.ts';
 import { reachableAgents, wrapConfigured, type WrapModel, wrapRunner } from './agents.ts';
 import { errorClasses } from './error-classes.ts';
 import { countedModel, durableModel, isCounted } from './model.ts';
@@ -17,13 +18,11 @@ import type { RunScope } from './scope.ts';
 /** In a counted run: the wrapper of each `Model` object that its agents have. */
 const modelWrappers = new AsyncLocalStorage<Map<Model, Model>>();
 const redirects = new WeakSet<object>();
+const NO_STEP: Step = { idempotencyKey: '', attempt: 1, signal: new AbortController().signal };
 
 export async function runCounted(scope: RunScope, ...[runner, agent, ...rest]: Parameters<StartRun>): Promise<AnyResult> {
-  const step = runningStep()?.step;
-  if (step === undefined && scope.predatesGuardrailSteps) {
-    warnOnce('budgets do not count a run() outside a step in a message that began before the upgrade of Skein');
-    return await plainRun(runner, agent, ...rest);
-  }
+  // New steps would shift the stored ones of such a message, so its calls are charged in each replay.
+  const step = runningStep()?.step ?? (scope.predatesGuardrailSteps ? NO_STEP : undefined);
   const own = step === undefined ? nestedScope(scope) : scope;
   const wrap: WrapModel = (named) =>
     step === undefined ? durableModel(own, named, () => undefined) : countedModel(own, named, step);

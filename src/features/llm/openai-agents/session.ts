@@ -6,8 +6,8 @@
 import { awaitOwnIo } from '../../fleet/engine/execution/context-services.ts';
 import { isDeepStrictEqual } from 'node:util';
 import type { AgentInputItem, OpenAIResponsesCompactionOwnershipAwareSession, RunContext, Session } from '@openai/agents';
+import { NonRetryableError } from '../../fleet/engine/failures.ts';
 import { isShared } from '../context-changes.ts';
-import { warnOnce } from '../durable-calls.ts';
 import { toModelUsage } from './model.ts';
 import type { RunScope } from './scope.ts';
 import { sdk } from './sdk.ts';
@@ -38,9 +38,9 @@ export function durableSession({ ctx, calls }: RunScope, session: Session, runCo
   const isOtherThan = async (storedId: string): Promise<boolean> => {
     if ((await session.getSessionId()) !== storedId) return true;
     if (session instanceof sdk().MemorySession) {
-      warnOnce(
-        'a replay got a new MemorySession with the same sessionId, which lacks what the message wrote; omit sessionId if the handler creates the session, or else use a session that is stored',
-      );
+      // It may have been emptied on purpose, so it must not get the stored writes.
+      const problem = `a replay got a new MemorySession with the id ${JSON.stringify(storedId)}, which lacks what the message wrote: omit sessionId if the handler creates the session, use a session that is stored, or accept the loss with shared(session)`;
+      throw calls.failMessage(new NonRetryableError(problem));
     }
     return false;
   };

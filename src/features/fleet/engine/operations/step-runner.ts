@@ -192,6 +192,7 @@ export class StepRunner {
   checkCaller(method: string): void {
     this.rejectInsideStep(method);
     this.#options.execution.items.rejectOuterContext(method);
+    this.#options.spending.outsideSteps.checkOperation(method);
   }
 
   /** Lets no step start until the marker is stored. */

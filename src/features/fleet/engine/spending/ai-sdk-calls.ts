@@ -3,7 +3,16 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Telemetry, wrapLanguageModel } from 'ai';
 import type { CallUsage } from '../definition/usage.ts';
 import { currentScope } from '../operations/step-runner.ts';
-import { callKey, currentObserver, isBilled, type OpenCall } from './observed-calls.ts';
+import {
+  callKey,
+  checkPlainCall,
+  currentObserver,
+  isBilled,
+  type ObservedCalls,
+  type OpenCall,
+  plainCallObserver,
+} from './observed-calls.ts';
+import { isTokenless, type TokenlessCall } from './tokenless-calls.ts';
 
 interface CallEvent {
   readonly callId: string;
@@ -19,7 +28,8 @@ type Streamed = Awaited<ReturnType<ReturnType<typeof wrapLanguageModel>['doStrea
 type StreamPart = Streamed['stream'] extends ReadableStream<infer Part> ? Part : never;
 type FinishPart = Extract<StreamPart, { type: 'finish' }>;
 
-const WITHOUT_TOKENS = new Set(['ai.generateSpeech', 'ai.transcribe', 'ai.streamTranscribe', 'ai.rerank']);
+/** Ends the `provider` of a model from `durable`. The SDK's events have nothing else that tells it from the model that it wraps. */
+export const DURABLE_PROVIDER = '.durable';
 
 /** Inside a language model's call: the usage of the calls that the model or its middleware has made. */
 const innerUsage = new AsyncLocalStorage<Set<string>>();
@@ -40,6 +50,9 @@ const executeLanguageModelCall: NonNullable<Telemetry['executeLanguageModelCall'
 
 const HOOKS: Telemetry = {
   executeLanguageModelCall,
+  onStart: checkTokenless,
+  experimental_onStreamTranscriptionStart: checkTokenless,
+  experimental_onStreamTranscriptionEnd: endTokenless,
   onLanguageModelCallEnd: end,
   onObjectStepStart: (event) => startOrBlock(event, event.promptMessages),
   onObjectStepEnd: end,
@@ -53,14 +66,13 @@ const HOOKS: Telemetry = {
     fail(callId, isBilled(error));
   },
   onEnd(event) {
-    const { operationId = '', modelId = '', callId } = event as CallEvent & { readonly operationId?: string };
-    if (WITHOUT_TOKENS.has(operationId)) currentObserver()?.observe({ model: modelId }, {});
-    fail(callId, true);
+    endTokenless(event);
+    fail((event as CallEvent).callId, true);
   },
 };
 
 /** The SDK reads the hooks when a call begins. A call that is not observed finds none, and so is unaffected. */
-const INTEGRATION = new Proxy(HOOKS, { get: (hooks, name) => currentObserver() && (Reflect.get(hooks, name) as unknown) });
+const INTEGRATION = new Proxy(HOOKS, { get: (hooks, name) => plainCallObserver() && (Reflect.get(hooks, name) as unknown) });
 
 export function observeAiSdk(): void {
   const integrations = (globalThis.AI_SDK_TELEMETRY_INTEGRATIONS ??= []);
@@ -77,9 +89,10 @@ export function toModelUsage(
 }
 
 async function start(event: CallEvent, prompt: unknown, inner?: ReadonlySet<string>): Promise<OpenCall | undefined> {
-  const { callId, modelId: model = '', provider, maxOutputTokens } = event;
-  const observer = currentObserver();
+  const { callId, modelId: model = '', maxOutputTokens } = event;
+  const { observer, provider, isDurable } = findObserver(event);
   if (observer === undefined) return undefined;
+  if (!isDurable) checkPlainCall(model);
   // The SDK does not report an attempt that it retries.
   observer.open.get(callId)?.fail(false);
   const outer = innerUsage.getStore();
@@ -106,13 +119,36 @@ function readAhead(stream: ReadableStream<StreamPart>, call: OpenCall): Readable
   return stream.pipeThrough(new TransformStream({ transform }, undefined, { highWaterMark: Infinity }));
 }
 
-/** The SDK ignores a hook's error. If the step is given up while it waits for a budget, only blocking prevents the call. */
+/** The SDK ignores a hook's error. If the call is refused, or its step is given up while it waits, only blocking prevents it. */
 async function startOrBlock(event: CallEvent, prompt: unknown): Promise<void> {
   await start(event, prompt).catch(() => new Promise(() => {}));
 }
 
-function end({ callId, modelId: model = '', provider, usage, providerMetadata, finishReason }: CallEvent): void {
-  const observer = currentObserver();
+async function checkTokenless(event: object): Promise<void> {
+  try {
+    if (isTokenless(event as TokenlessCall)) checkPlainCall((event as CallEvent).modelId ?? '');
+  } catch {
+    await new Promise(() => {});
+  }
+}
+
+function endTokenless(event: object): void {
+  const call = event as CallEvent & TokenlessCall;
+  if (isTokenless(call)) plainCallObserver()?.observeTokenless({ model: call.modelId ?? '', provider: call.provider }, call);
+}
+
+function findObserver({ provider }: CallEvent): {
+  readonly observer: ObservedCalls | undefined;
+  readonly provider: string | undefined;
+  readonly isDurable: boolean;
+} {
+  if (provider?.endsWith(DURABLE_PROVIDER) !== true) return { observer: plainCallObserver(), provider, isDurable: false };
+  return { observer: currentObserver(), provider: provider.slice(0, -DURABLE_PROVIDER.length), isDurable: true };
+}
+
+function end(event: CallEvent): void {
+  const { callId, modelId: model = '', usage, providerMetadata, finishReason } = event;
+  const { observer, provider } = findObserver(event);
   const call = observer?.open.get(callId);
   observer?.open.delete(callId);
   if (call === undefined) observer?.observe({ model, provider }, { ...usage, providerMetadata });
@@ -122,7 +158,8 @@ function end({ callId, modelId: model = '', provider, usage, providerMetadata, f
 
 /** Ends what is still open of an SDK function's call. */
 function fail(callId: string, wasBilled: boolean): void {
-  for (const [id, call] of currentObserver()?.open ?? []) if (id === callId || id.startsWith(`${callId} `)) call.fail(wasBilled);
+  for (const [id, call] of plainCallObserver()?.open ?? [])
+    if (id === callId || id.startsWith(`${callId} `)) call.fail(wasBilled);
 }
 
 /** Identifies a batch of an embedding call across retries, which the SDK's own id does not. */

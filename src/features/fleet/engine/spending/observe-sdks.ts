@@ -1,6 +1,6 @@
-/** Installs the hooks through which the model SDKs' calls in steps and tools are observed. */
+/** Installs the hooks through which the model SDKs' calls in handlers are observed. */
 import { observeAiSdk } from './ai-sdk-calls.ts';
-import { currentObserver } from './observed-calls.ts';
+import { plainCallObserver } from './observed-calls.ts';
 import { observeOpenAiAgents } from './openai-agents-calls.ts';
 import { watchSdkRequests } from './sdk-requests.ts';
 
@@ -10,6 +10,6 @@ let isWatchingRequests = false;
 export function observeSdks(): void {
   observeAiSdk();
   observeOpenAiAgents();
-  if (!isWatchingRequests) watchSdkRequests((isAiSdk, origin) => currentObserver()?.startRequest(isAiSdk, origin));
+  if (!isWatchingRequests) watchSdkRequests((origin) => plainCallObserver()?.noteOrigin(origin));
   isWatchingRequests = true;
 }

@@ -1,16 +1,17 @@
 /**
- * Reserves for and counts the model calls that the code of a step, a tool or a guardrail makes by itself. `ai-sdk-calls.ts` and
- * `openai-agents-calls.ts` notice them. A provider's request that nothing accounts for gives a warning.
+ * Reserves for and counts the model calls that the code of a handler, a step, a tool or a guardrail makes by itself.
+ * `ai-sdk-calls.ts` and `openai-agents-calls.ts` notice them.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { errorMessage } from '../../../../core/kernel/index.ts';
 import type { ModelSource } from '../../../../shared/llm/model-prices.ts';
 import type { SpendReport } from '../definition/context.ts';
-import { asObserved, type CallUsage, modelSpend, type ModelUsage, type TokenPrice } from '../definition/usage.ts';
+import { asObserved, asSeparate, type CallUsage, modelSpend, type ModelUsage, type TokenPrice } from '../definition/usage.ts';
 import { NonRetryableError } from '../failures.ts';
-import { currentScope, hasReportedSpend, reserveInStep, runningStep } from '../operations/step-runner.ts';
+import { currentScope, hasReportedSpend, reserveInStep } from '../operations/step-runner.ts';
 import { CallEstimator } from './call-estimates.ts';
-import { warnOncePerProcess } from './warnings.ts';
+import { runningHandler } from './outside-steps.ts';
+import { estimateTokenless, type TokenlessCall } from './tokenless-calls.ts';
 
 /** The run that the calls are charged to. */
 export interface UsageAccount {
@@ -18,12 +19,13 @@ export interface UsageAccount {
   readonly findPrice: (model: string) => TokenPrice | undefined;
   /** Ends the run. The SDKs would pass a tool's error to the model. */
   readonly fail: (error: Error) => void;
-  readonly warn: (message: string) => void;
 }
 
 export interface ObservedRequest extends ModelSource {
   readonly prompt: unknown;
   readonly maxOutputTokens?: number | undefined;
+  /** Whether a tool's `reportUsage` stands for this call. */
+  readonly isReportable?: boolean;
 }
 
 /** A call that has started. Only the first use of `end` or `fail` counts. */
@@ -44,12 +46,35 @@ export function currentObserver(): ObservedCalls | undefined {
   const scope = currentScope();
   if (scope?.calls instanceof ObservedCalls) return scope.calls;
   if (scope === undefined || scope.hasEnded === true) return undefined;
-  return (scope.calls = new ObservedCalls(`the step ${scope.name}`, false, {
+  return (scope.calls = new ObservedCalls(false, {
     spend: (report) => scope.spending.defer(scope, report),
     findPrice: () => undefined,
     fail: () => {},
-    warn: scope.budget === undefined ? () => {} : warnOncePerProcess,
   }));
+}
+
+/** The observer of a call that no adapter makes. Unlike `currentObserver`, it is also found in a handler's code outside steps. */
+export function plainCallObserver(): ObservedCalls | undefined {
+  const handler = findHandlerOutsideStep();
+  if (handler === undefined || observers.getStore() !== undefined) return currentObserver();
+  if (handler.calls instanceof ObservedCalls) return handler.calls;
+
+  const calls = new ObservedCalls(false, {
+    spend: (report) => handler.spending.report(null, asObserved(report)),
+    findPrice: () => undefined,
+    fail: () => {},
+  });
+  handler.calls = calls;
+  return calls;
+}
+
+/** Call before the request of a call that no adapter makes. It throws, and fails the message, if the call needs a step. */
+export function checkPlainCall(model: string): void {
+  if (observers.getStore() !== null) findHandlerOutsideStep()?.checkModelCall(model);
+}
+
+function findHandlerOutsideStep(): ReturnType<typeof runningHandler> {
+  return currentScope() === undefined ? runningHandler() : undefined;
 }
 
 /** Makes a request that the caller counts itself. A model may be implemented with the AI SDK, which would report it again. */
@@ -68,24 +93,19 @@ export class ObservedCalls {
   readonly account: UsageAccount;
   /** Whether an adapter runs the code, as a tool or a guardrail. */
   readonly isTool: boolean;
-  /** The models for which the tool has called `reportUsage`. */
-  readonly reportedModels: Set<string> = new Set();
+  /** Whether the tool has called `reportUsage`. */
+  hasReportedUsage = false;
   /** By the AI SDK's call id. */
   readonly open: Map<string, OpenCall> = new Map();
-  readonly #name: string;
   /** The `callKey` of each response that `durable` has counted, and the AI SDK has not reported yet. */
   readonly #durableCalls: string[] = [];
   /** The functions that release the open reservations, each with its model. */
   readonly #reservations = new Map<() => void, string>();
   /** They run when the attempt ends, because until then it can still report a cost itself. */
   readonly #checks: (() => void)[] = [];
-  /** The successful requests of the SDKs' providers, minus the calls that were observed. */
-  #unobservedRequests = 0;
   readonly #origins = new Set<string>();
 
-  /** `name` stands for the code in warnings. */
-  constructor(name: string, isTool: boolean, account: UsageAccount) {
-    this.#name = name;
+  constructor(isTool: boolean, account: UsageAccount) {
     this.isTool = isTool;
     this.account = account;
   }
@@ -148,55 +168,44 @@ export class ObservedCalls {
     this.#durableCalls.push(callKey(model, usage));
   }
 
-  observe(source: ModelSource, usage: CallUsage, isEstimate = false): void {
+  observe(source: ModelSource & Pick<ObservedRequest, 'isReportable'>, usage: CallUsage, isEstimate = false): void {
     const { model } = source;
     const index = this.#durableCalls.indexOf(callKey(model, usage));
     if (index >= 0) return void this.#durableCalls.splice(index, 1);
-    this.#unobservedRequests -= 1;
-    if (this.isTool && runningStep() === undefined) {
-      this.warn(model, 'outside a step, so each replay repeats the call and its cost; use durable or ctx.step');
-    }
 
     const { price, error } = this.#findPrice(model);
     const report = modelSpend(usage, { ...source, baseUrl: source.baseUrl ?? this.#onlyOrigin, price }, isEstimate);
-    if (report.tokens === 0) {
-      return this.#unlessReported(() => {
-        if (!this.reportedModels.has(model)) this.warn(model, `without usage in tokens; count the call with ${this.#remedy}`);
-      });
-    }
-    this.account.spend(asObserved(report));
+    if (report.tokens === 0) return;
+    const charge = (): void => {
+      if (source.isReportable !== true || !this.hasReportedUsage) this.account.spend(asObserved(report));
+    };
+    if (this.isTool && source.isReportable === true) this.#checks.push(AsyncLocalStorage.bind(charge));
+    else charge();
     if (error !== undefined) this.#unlessReported(() => this.account.fail(error));
   }
 
-  /** Notes a request of an SDK's provider. Call the result if it succeeds. */
-  startRequest(isAiSdk: boolean, origin: string): (() => void) | undefined {
+  /** Charges an estimate for a call without tokens, unless its step reports a cost. */
+  observeTokenless(source: ModelSource, call: TokenlessCall): void {
+    const usd = estimateTokenless(call, { ...source, baseUrl: this.#onlyOrigin });
+    const charge = (): void => {
+      if (usd > 0 && !this.hasReportedUsage) this.account.spend(asSeparate(modelSpend({ usd }, source, true)));
+    };
+    if (currentScope() === undefined) charge();
+    else this.#unlessReported(charge);
+  }
+
+  /** Notes where an SDK's provider has sent a request. */
+  noteOrigin(origin: string): void {
     this.#origins.add(origin);
-    if (this.isTool && !isAiSdk) return undefined;
-    const call = isAiSdk
-      ? 'an AI SDK call that budgets do not count, such as a plain generateImage or one without the global telemetry; use durable'
-      : 'a call with another copy of the OpenAI Agents SDK, which budgets do not count; use durableRun';
-    this.#unlessReported(() => {
-      if (this.#unobservedRequests <= this.#reservations.size || this.reportedModels.size > 0) return;
-      this.account.warn(`${this.#name} makes ${call} or ${this.#remedy}`);
-    });
-    return () => void (this.#unobservedRequests += 1);
   }
 
   end(): void {
     for (const check of this.#checks.splice(0)) check();
   }
 
-  warn(model: string, problem: string): void {
-    this.account.warn(`${this.#name} calls the model ${model} ${problem}`);
-  }
-
   /** The AI SDK does not report a call's endpoint, which tells a local model from a hosted one. */
   get #onlyOrigin(): string | undefined {
     return this.#origins.size === 1 ? [...this.#origins][0] : undefined;
-  }
-
-  get #remedy(): string {
-    return this.isTool ? 'reportUsage' : 'ctx.spend';
   }
 
   #findPrice(model: string): { readonly price?: TokenPrice | undefined; readonly error?: Error } {

@@ -1,12 +1,12 @@
 /**
- * Observes the calls of the OpenAI Agents SDK's own models in plain steps. The SDK has no hook for that, so their methods are
- * wrapped once the application has loaded it. In a tool, the adapter counts runs and the application reports anything else.
+ * Observes the calls of the OpenAI Agents SDK's own models that no adapter makes. The SDK has no hook for that, so their methods
+ * are wrapped once the application has loaded it.
  */
 import type * as Sdk from '@openai/agents';
 import { findSdk } from '../../../../shared/llm/installed-sdk.ts';
 import { modelSource } from '../../../../shared/llm/model-source.ts';
 import type { CallUsage } from '../definition/usage.ts';
-import { currentObserver, isBilled, type ObservedCalls, type OpenCall } from './observed-calls.ts';
+import { checkPlainCall, isBilled, type ObservedCalls, type OpenCall, plainCallObserver } from './observed-calls.ts';
 
 /** The SDK defines this global when it loads. */
 const LOADED = Symbol.for('openai.agents.core.traceProvider');
@@ -51,13 +51,17 @@ function wrapModel(prototype: Sdk.Model, sdk: typeof Sdk): void {
   const getResponse = Reflect.get(prototype, 'getResponse');
   const getStreamedResponse = Reflect.get(prototype, 'getStreamedResponse');
   const idOf = (model: Sdk.Model): string | undefined => modelSource(model).model || modelIds.get(model);
-  const start = (observer: ObservedCalls, model: Sdk.Model, request: Sdk.ModelRequest): Promise<OpenCall> =>
-    observer.start({
+  const start = (observer: ObservedCalls, model: Sdk.Model, request: Sdk.ModelRequest): Promise<OpenCall> => {
+    const id = idOf(model) ?? sdk.getDefaultModel();
+    checkPlainCall(id);
+    return observer.start({
       ...modelSource(model),
-      model: idOf(model) ?? sdk.getDefaultModel(),
+      model: id,
       prompt: [request.systemInstructions, request.input, request.tools],
       maxOutputTokens: request.modelSettings?.maxTokens,
+      isReportable: true,
     });
+  };
   const end = (call: OpenCall, model: Sdk.Model, usage: object, raw: RawResponse | undefined): void => {
     if (idOf(model) === undefined) modelIds.set(model, typeof raw?.model === 'string' ? raw.model : 'unknown');
     call.end({ ...agentsUsage(new sdk.Usage(usage)), raw: raw?.usage }, idOf(model));
@@ -90,11 +94,11 @@ function wrapModel(prototype: Sdk.Model, sdk: typeof Sdk): void {
   }
 
   prototype.getResponse = function (request) {
-    const observer = currentObserver();
-    return observer?.isTool === false ? respond(observer, this, request) : getResponse.call(this, request);
+    const observer = plainCallObserver();
+    return observer === undefined ? getResponse.call(this, request) : respond(observer, this, request);
   };
   prototype.getStreamedResponse = function (request) {
-    const observer = currentObserver();
-    return observer?.isTool === false ? stream(observer, this, request) : getStreamedResponse.call(this, request);
+    const observer = plainCallObserver();
+    return observer === undefined ? getStreamedResponse.call(this, request) : stream(observer, this, request);
   };
 }

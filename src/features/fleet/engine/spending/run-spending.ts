@@ -20,6 +20,7 @@ import {
 import type { Execution } from '../execution/execution.ts';
 import type { RunEnvironment } from '../execution/run-environment.ts';
 import type { StepBudget } from '../operations/step-budget.ts';
+import { OutsideSteps } from './outside-steps.ts';
 
 /** The spending of one attempt of a step. */
 export interface SpendingStep extends StepSpending {
@@ -38,6 +39,7 @@ export interface SpendingStep extends StepSpending {
 
 export class RunSpending {
   readonly environment: () => RunEnvironment;
+  readonly outsideSteps: OutsideSteps;
   readonly #execution: Execution;
   readonly #payload: () => AgentPayload;
   /** The observed calls of ended steps, which the handler may still report. */
@@ -48,6 +50,7 @@ export class RunSpending {
   constructor(execution: Execution, environment: () => RunEnvironment, payload: () => AgentPayload) {
     this.#execution = execution;
     this.environment = environment;
+    this.outsideSteps = new OutsideSteps(execution, this);
     this.#payload = payload;
     this.#ended = { ...payload().unreported };
   }

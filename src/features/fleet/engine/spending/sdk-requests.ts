@@ -1,6 +1,6 @@
 /**
- * Notices the HTTP requests of the SDKs' providers. The AI SDK reports some calls to no telemetry integration, such as those of
- * `generateImage`, but its providers name themselves in each request, and Node's `fetch` publishes its requests.
+ * Finds the endpoint of a model call, which tells a local model from a hosted one. The SDKs do not report it, but their providers
+ * name themselves in each request, and Node's `fetch` publishes its requests.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { subscribe } from 'node:diagnostics_channel';
@@ -8,7 +8,6 @@ import { subscribe } from 'node:diagnostics_channel';
 interface FetchEvent {
   /** `headers` has names and values in turn. */
   readonly request: { readonly method: string; readonly origin: unknown; readonly headers: unknown };
-  readonly response?: { readonly statusCode: number };
 }
 
 const PROVIDER_AGENT = /\bai-sdk[-/]provider-utils\//;
@@ -21,9 +20,8 @@ export function findingEndpoint<T>(endpoint: { baseUrl?: string | null | undefin
   return endpoint.baseUrl == null ? endpoints.run(endpoint, call) : endpoints.exit(call);
 }
 
-/** Calls `onRequest` in the asynchronous context of each provider's POST request, and its result if the request succeeds. */
-export function watchSdkRequests(onRequest: (isAiSdk: boolean, origin: string) => (() => void) | undefined): void {
-  const pending = new WeakMap<object, (() => void) | undefined>();
+/** Calls `onRequest` in the asynchronous context of each provider's POST request. */
+export function watchSdkRequests(onRequest: (origin: string) => void): void {
   subscribe('undici:request:create', (event) => {
     const { request } = event as FetchEvent;
     const headers: readonly unknown[] = request.method === 'POST' && Array.isArray(request.headers) ? request.headers : [];
@@ -32,11 +30,6 @@ export function watchSdkRequests(onRequest: (isAiSdk: boolean, origin: string) =
 
     const at = headers.findIndex((name, index) => index % 2 === 0 && String(name).toLowerCase() === 'user-agent');
     const agent = at < 0 ? '' : String(headers[at + 1]);
-    const isAiSdk = PROVIDER_AGENT.test(agent);
-    if (isAiSdk || OPENAI_AGENTS_AGENT.test(agent)) pending.set(request, onRequest(isAiSdk, String(request.origin)));
-  });
-  subscribe('undici:request:headers', (event) => {
-    const { request, response } = event as Required<FetchEvent>;
-    if (response.statusCode >= 200 && response.statusCode < 300) pending.get(request)?.();
+    if (PROVIDER_AGENT.test(agent) || OPENAI_AGENTS_AGENT.test(agent)) onRequest(String(request.origin));
   });
 }
