@@ -420,7 +420,8 @@ export class FlowActivities {
     if (this.#batch === null) return;
     const { requests, sent } = this.#batch;
     this.#batch = null;
-    this.#port.report(requests).then(() => sent.resolve(), sent.reject);
+    // What the host does next is no part of the handler that has made the request.
+    inEmptyContext(() => this.#port.report(requests)).then(() => sent.resolve(), sent.reject);
   };
 }
 

@@ -41,6 +41,7 @@ import {
   type RunOutcome,
   type Completed,
 } from '../core/index.ts';
+import { isSystemAgent } from '../core/plan.ts';
 import type { Pause } from './execution-types.ts';
 import type { RunEnd, StepLink } from './execution-types.ts';
 import { Execution } from './execution.ts';
@@ -273,8 +274,11 @@ class HandlerRun implements SuspendedRun {
     };
     const ctx = this.#context(data, state, runtime, services, cancelled?.signal);
     const isRunning = (): boolean => this.#endedEnvironment !== this.#environment;
-    const callHandler = (): unknown =>
+    const callAsUser = (): unknown =>
       withHandlerUser(message.user, isRunning, () => this.#agent.handler(data as never, ctx as never));
+    // Skein's own agents account for their model calls themselves.
+    const isOwnAgent = this.#plan.isMetered === true || isSystemAgent(this.#plan.name);
+    const callHandler = isOwnAgent ? callAsUser : (): unknown => this.#spending.outsideSteps.run(callAsUser);
     const prepare = agentServices(ctx).fleet?.prepareInput(ctx);
     const handler = prepare === undefined ? callHandler : (): unknown => prepare().then(callHandler);
     if (cancelled !== null) return this.#finish(await this.#execution.run(() => this.#compensate(handler, cancelled)));
