@@ -47,8 +47,8 @@ export interface FleetShardOptions<
   /** Its trust level, from 1 to 10. The fleet's policy reads it as `principal.trust` or `resource.trust`. Default: 1. */
   readonly trust?: number;
   /**
-   * The most that one message may cost, in US dollars. A higher bid is refused, and a step that would exceed the limit fails.
-   * Default: no limit.
+   * The most that one message may cost with the agents that it calls, in US dollars. A higher bid is refused, and a step that would
+   * exceed the limit fails. Default: no limit.
    */
   readonly maxCostUsd?: number;
   /**

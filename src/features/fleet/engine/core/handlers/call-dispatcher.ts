@@ -10,6 +10,7 @@ import type { Context } from '../../../../../core/ports/index.ts';
 import { laneName } from './calls.ts';
 import type { Item } from '../items.ts';
 import type { Deadlines } from '../limits/deadlines.ts';
+import { ownMessageAccount } from '../limits/message-accounts.ts';
 import { inheritedPayers } from '../limits/payers.ts';
 import { placementAgent } from '../partitions/layout.ts';
 import type { MessageRequests } from './message-requests.ts';
@@ -80,7 +81,7 @@ export class CallDispatcher {
       ...relayTo(caller, request.relay, this.#work),
     };
 
-    const payers = inheritedPayers(caller, this.#work.queueFor(caller).agent);
+    const payers = inheritedPayers(caller, this.#work.queueFor(caller).agent, ownMessageAccount(caller, this.#work));
     for (const [listIndex, staged] of list.entries()) {
       const { index, data, id, workId } =
         request.isRepeated === true ? (staged as unknown as RepeatedCall) : { index: listIndex, data: staged };

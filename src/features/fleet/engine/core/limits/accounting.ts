@@ -26,7 +26,8 @@ import {
 import type { ClaimState } from './claims.ts';
 import { covers, subtractAmount } from './key-budget.ts';
 import { awaitsAllowance } from './key-limits.ts';
-import { ownKeyAccount, payingAgents, payingKeys } from './payers.ts';
+import { isMessageAccount, ownMessageAccount } from './message-accounts.ts';
+import { agentOfAccount, ownKeyAccount, payingAgents, payingKeys } from './payers.ts';
 import { Reservations } from './reservations.ts';
 import { FIRST_STEP, siteName } from './site-costs.ts';
 
@@ -85,6 +86,11 @@ export class Accounting {
     const report = { ...request, ...(ceiling && { ceiling }) };
     if (claim === 'granted') claim = this.#claimKeys(item, report, now, out);
     if (claim === 'asked') return;
+    if (claim === 'refused') {
+      const caller = agentOfAccount(work.claims.findRefusal(item.key, at)!);
+      const message = `"${request.name}" does not fit under the maxCostUsd of ${caller}, which covers the agents that it calls`;
+      return this.#failOverCost(item, request, message, now, out);
+    }
     if (claim === 'waiting' || !this.#tryHold(item, report, now, out)) {
       this.release(item, at, now, out);
       work.event(item, 'paused', { detail: 'it waits for room in its budget', step: report.name }, out);
@@ -309,15 +315,16 @@ export class Accounting {
     return 'granted';
   }
 
-  /** An operation that reserves nothing claims nothing from its own key, for which its allowance is enough. */
+  /** An operation that reserves nothing claims nothing from its own key or message, which `admit` has checked already. */
   #claimKeys(item: Item, { at, reserve, ceiling }: AdmitRequest, now: Millis, out: Effects): ClaimState {
     const { agent } = this.#workload.queueFor(item);
     const amount = reserve ?? ceiling;
     if (amount === undefined && agent.isMetered === true) return 'granted';
 
-    const own = amount === undefined ? undefined : ownKeyAccount(item.record, agent);
+    const own = amount === undefined ? [] : [ownKeyAccount(item.record, agent), ownMessageAccount(item, this.#workload)];
     const demand = { ...(amount && { amount: toAmount(amount) }), ...(ceiling && { isCeiling: true as const }) };
-    for (const account of own === undefined ? payingKeys(item.record) : [own, ...payingKeys(item.record)]) {
+    for (const account of [...own, ...payingKeys(item.record)]) {
+      if (account === undefined || (at >= COMPENSATIONS && isMessageAccount(account))) continue;
       const state = this.#workload.claims.acquire(item.key, at, account, demand, now, out);
       if (state !== 'granted') return state;
     }
@@ -356,8 +363,12 @@ export class Accounting {
     const wanted = report.reserve?.usd ?? 0;
     if (this.#budgets.fitsUnder(maxCostUsd - spent, item.key, report.at, wanted)) return false;
     const message = `"${report.name}" does not fit under the maxCostUsd of ${name}, $${maxCostUsd}: $${spent} is spent, and it reserves $${wanted}`;
+    this.#failOverCost(item, report, message, now, out);
+    return true;
+  }
+
+  #failOverCost(item: Item, report: AdmitRequest, message: string, now: Millis, out: ColdEffects): void {
     this.release(item, report.at, now, out);
     this.#workload.endOperation(item, report, { error: { kind: 'failed', reason: 'over-budget', message } }, out);
-    return true;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Reserves for operations in accounts that one partition owns: the budget of a key, which a handler shares with all the
- * agents that it calls, and the turn of a call site's first step. This is the side of the operation, and `holds.ts` is that of the account.
+ * Reserves for operations in accounts that one partition owns: the budget of a key and the `maxCostUsd` of a message, which a
+ * handler shares with all the agents that it calls, and the turn of a call site's first step. This is the side of the operation, and `holds.ts` is that of the account.
  *
  * An operation makes one *claim* after the other. If one has to wait, it gives the others back, so that no two operations wait
  * for each other. The owner says when the waiting claim is due, and the operation then starts over.
@@ -16,7 +16,7 @@ import { isSite, SiteCosts } from './site-costs.ts';
 export const CLAIM_TABLE: TableOf<'claim', Claim> = 'claim';
 
 /** `asked` lasts until another partition has answered. */
-export type ClaimState = 'asked' | 'granted' | 'waiting';
+export type ClaimState = 'asked' | 'granted' | 'waiting' | 'refused';
 
 interface Claim {
   readonly id: string;
@@ -85,6 +85,11 @@ export class Claims {
 
   isWaiting(item: string, at: number): boolean {
     return this.#find(item, at).some(({ state }) => state === 'waiting');
+  }
+
+  /** The account that has refused a claim of the operation. */
+  findRefusal(item: string, at: number): string | undefined {
+    return this.#find(item, at).find(({ state }) => state === 'refused')?.account;
   }
 
   /** Gives back the operation's claims, apart from one that waits. */

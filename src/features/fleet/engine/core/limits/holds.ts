@@ -22,10 +22,12 @@ export interface Demand {
   readonly isCeiling?: true;
 }
 
+type Answer = 'granted' | 'waiting' | 'due' | 'refused';
+
 /** Between an operation and the partition that owns an account. See `claims.ts`. `cost` is what the sender knows of a call site. */
 export type ClaimTransfer = { readonly is: 'claim'; readonly claim: string; readonly account: string; readonly cost?: Amount } & (
   | { readonly do: 'ask'; readonly demand: Demand }
-  | { readonly do: 'answer'; readonly state: 'granted' | 'waiting' | 'due' }
+  | { readonly do: 'answer'; readonly state: Answer }
   | { readonly do: 'release' }
 );
 
@@ -39,8 +41,11 @@ interface Hold {
 }
 
 export interface OwnedAccounts {
-  /** What the account has left, apart from holds, and when that renews. Null if it has no limit. */
-  balance(account: string, now: Millis): { readonly left: Amount; readonly renewsAt: Millis } | null;
+  /**
+   * What the account has left, apart from holds, and when that renews. Null if it has no limit. With `isFinal`, nothing
+   * can raise it, so a claim that exceeds it is refused.
+   */
+  balance(account: string, now: Millis): { readonly left: Amount; readonly renewsAt: Millis; readonly isFinal?: true } | null;
 }
 
 type Send = (to: number | undefined, transfer: ClaimTransfer, now: Millis, out: Effects) => void;
@@ -88,6 +93,8 @@ export class Holds {
     }
 
     const { demand } = transfer;
+    if (this.#canNeverFit(account, demand, now))
+      return this.#send(from, { is: 'claim', do: 'answer', claim, account, state: 'refused' }, now, out);
     const isGranted = fits(demand, this.#findRoom(account, now));
     const hold = { claim, account, demand, ...(from !== undefined && { from }), isGranted };
     this.load(hold);
@@ -101,13 +108,18 @@ export class Holds {
     let room = this.#findRoom(account, now);
     let reviewAt = Infinity;
     for (const hold of this.#waiting.get(account)?.values() ?? []) {
-      if (!fits(hold.demand, room)) continue;
-      room &&= take(room, hold.demand);
+      if (fits(hold.demand, room)) room &&= take(room, hold.demand);
+      else if (!this.#canNeverFit(account, hold.demand, now)) continue;
       reviewAt = now + DUE_MS;
       this.#delete(this.#waiting, account, hold.claim, out);
       this.#answer(hold, 'due', now, out);
     }
     if (this.#waiting.has(account)) this.#schedule(account, reviewAt, now, out);
+  }
+
+  #canNeverFit(account: string, demand: Demand, now: Millis): boolean {
+    const balance = this.#accounts.balance(account, now);
+    return balance?.isFinal === true && !fits(demand, { left: balance.left, withoutCeilings: balance.left });
   }
 
   #schedule(account: string, latest: Millis, now: Millis, out: Effects): void {
@@ -124,7 +136,7 @@ export class Holds {
     return room;
   }
 
-  #answer({ claim, account, from }: Hold, state: 'granted' | 'waiting' | 'due', now: Millis, out: Effects): void {
+  #answer({ claim, account, from }: Hold, state: Answer, now: Millis, out: Effects): void {
     this.#send(from, { is: 'claim', do: 'answer', claim, account, state }, now, out);
   }
 

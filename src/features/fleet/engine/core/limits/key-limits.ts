@@ -26,6 +26,7 @@ import {
 import type { Lifecycle } from '../lifecycle.ts';
 import { hashToPartition } from '../partitions/layout.ts';
 import type { OwnedAccounts } from './holds.ts';
+import { chargeMessage, isMessageAccount, messageBalance, partitionOfAccount } from './message-accounts.ts';
 import { agentOfAccount, ownKeyAccount, payingKeys } from './payers.ts';
 import type { KeyLimit } from '../plan.ts';
 import { burstSize } from './rate.ts';
@@ -178,7 +179,7 @@ export class KeyLimits implements OwnedAccounts {
     return false;
   }
 
-  /** Charges the item's own key, and those of its callers. */
+  /** Charges the item's own key, and the keys and messages of its callers. */
   spend(item: Item, spend: Spend, now: Millis, out: Effects): void {
     const { record } = item;
     const amount = toAmount(spend);
@@ -193,6 +194,7 @@ export class KeyLimits implements OwnedAccounts {
   }
 
   balance(group: string, now: Millis): ReturnType<OwnedAccounts['balance']> {
+    if (isMessageAccount(group)) return messageBalance(group, this.#lifecycle);
     const budget = this.#limitsForGroup(group)?.budget;
     if (budget === undefined) return null;
     const account = this.#groups.get(group)?.account ?? null;
@@ -205,7 +207,9 @@ export class KeyLimits implements OwnedAccounts {
   findOwner(group: string): number | undefined {
     const { partition } = this.#lifecycle;
     if (partition === undefined) return undefined;
-    const owner = hashToPartition(partition.layout, { name: agentOfAccount(group) }, group.slice(group.indexOf('/') + 1));
+    const owner = isMessageAccount(group)
+      ? partitionOfAccount(group)
+      : hashToPartition(partition.layout, { name: agentOfAccount(group) }, group.slice(group.indexOf('/') + 1));
     return owner === partition.number ? undefined : owner;
   }
 
@@ -226,6 +230,7 @@ export class KeyLimits implements OwnedAccounts {
     const { item, group } = transfer;
     if (transfer.do === 'grant') return this.#applyGrant(item, transfer);
     if (transfer.do === 'retired') return this.pools.get(group)?.retired(transfer.instance);
+    if (transfer.do === 'spend' && isMessageAccount(group)) return chargeMessage(group, transfer.amount, this.#lifecycle);
     const permit = this.#permits.get(item);
     if (transfer.do === 'ask') {
       const { priority, needsRate, wanted } = transfer;
