@@ -40,6 +40,7 @@ import type { StepLink } from './execution-types.ts';
 import { type FlowPort, readAll } from '../port.ts';
 import { Closers } from './closers.ts';
 import type { HandlerServices } from './context-services.ts';
+import { isMessageAccount } from '../core/limits/message-accounts.ts';
 import { agentOfAccount, payingAgents } from '../core/limits/payers.ts';
 import { createAgentRuntime } from './run-handler.ts';
 import type { FlowServices, Isolate, RunIo, SuspendedRun } from './run-services.ts';
@@ -368,7 +369,7 @@ export class FlowActivities {
 
   #paysDollars(payer: string): boolean {
     const plan = this.#plans.get(agentOfAccount(payer));
-    return (payer === plan?.name ? plan.budget : plan?.perKey?.budget)?.usd !== undefined;
+    return isMessageAccount(payer) || (payer === plan?.name ? plan.budget : plan?.perKey?.budget)?.usd !== undefined;
   }
 
   #keepInMemory(key: string, handler: SuspendedRun, listener: Listener): void {
