@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { agent, defineContract, fleet, Type } from '../../../src/entry/fleet.ts';
+import { shard } from '../../../src/entry/shards.ts';
 
 const PATIENT = { timeout: 60_000 };
 export const Ask = defineContract('ask', Type.Object({ from: Type.String() }), { user: 'from' });
@@ -91,6 +92,42 @@ export function heldBudgetTests(open) {
     await stopped(app, meter, 100);
     await app.call(Ask, { from: 'bo' });
     expect(meter.cents).toEqual({ ada: 100, bo: 80 });
+  });
+
+  it.each([
+    ['an amount', { reserve: { usd: 0.1 } }],
+    ['a ceiling', { estimate }],
+  ])('the agents that a shard calls keep to its maxCostUsd for each message, if they reserve %s', async (_, options) => {
+    const meter = newMeter();
+    const model = (ctx) => ctx.step('model', () => meter.bill(ctx), options);
+    const lead = async (_ask, ctx) => {
+      await model(ctx);
+      const outcomes = await Promise.allSettled(TOPICS.map((topic) => ctx.call(Research, topic)));
+      return outcomes.flatMap(({ reason }) => reason?.message ?? []);
+    };
+    const agents = [
+      shard('lead', { offers: [Ask], maxCostUsd: 0.5 }, lead),
+      agent('researcher', { offers: [Research] }, (topic, ctx) => (topic.topic < 4 ? model(ctx) : ctx.call(Lookup, topic))),
+      agent('librarian', { offers: [Lookup] }, (_topic, ctx) => model(ctx)),
+    ];
+    const app = await open(fleet({ name: 'desk', agents }));
+    for (const from of ['ada', 'bo']) {
+      expect(await app.call(Ask, { from })).toEqual(Array(4).fill(expect.stringContaining('maxCostUsd of lead')));
+    }
+    expect(meter.cents).toEqual({ ada: 50, bo: 50 });
+  });
+
+  it("a user's export has what an open callee has spent", async () => {
+    const agents = [
+      agent('lead', { offers: [Ask] }, (_, ctx) => ctx.call(Research, { topic: 1 })),
+      agent('researcher', { offers: [Research] }, async (_, ctx) => {
+        await ctx.step('model', () => ctx.spend({ tokens: 7, usd: 1 }));
+        await ctx.sleep('1h');
+      }),
+    ];
+    const app = await open(fleet({ name: 'desk', agents }));
+    await app.send(Ask, { from: 'ada' });
+    await expect.poll(async () => (await app.exportUser('ada')).report.spending, PATIENT).toEqual({ tokens: 7, usd: 1 });
   });
 
   it("a called agent spends from its caller's budget, which does not limit its other callers", async () => {

@@ -18,8 +18,6 @@ export function buildReport(stored: Stored, signals: readonly ExportedSignal[]):
   const values = <Table extends string>(table: Table): TableValue<Table>[] =>
     (stored.records[table] ?? []).map(({ value }) => recordValue(table, value));
   const entries = stored.entries as unknown as readonly { readonly time: number; readonly body: Fields }[];
-  const usages = entries.flatMap(({ body }) => ('said' in body || 'gave_up' in body || 'caller' in body ? [body['usage']] : []));
-  const total = (field: string): number => usages.reduce<number>((sum, one) => sum + Number(getField(one, field) ?? 0), 0);
   return {
     messages: describeMessages(stored),
     signals: distinctSignals(signals).map(({ time, message, name, data }) => ({
@@ -49,8 +47,22 @@ export function buildReport(stored: Stored, signals: readonly ExportedSignal[]):
             },
           ],
     ),
-    spending: { tokens: total('tokens'), usd: Math.round(total('usd') * 1e9) / 1e9 },
+    spending: sumSpending(values(flow.USER_SPENDING_TABLE), entries),
     queued: (stored.queued as readonly Fields[]).map(({ type, data = null }) => ({ type: type as string, data })),
+  };
+}
+
+/** The ledger has the cost of a message only once it has ended, but may reach back further than the daily records. */
+function sumSpending(
+  days: readonly flow.SpendingRecord[],
+  entries: readonly { readonly body: Fields }[],
+): UserReport['spending'] {
+  const usages = entries.flatMap(({ body }) => ('said' in body || 'gave_up' in body || 'caller' in body ? [body['usage']] : []));
+  const ended = (field: string): number => usages.reduce<number>((sum, one) => sum + Number(getField(one, field) ?? 0), 0);
+  const daily = (field: 'tokens' | 'nanoUsd'): number => days.reduce((sum, day) => sum + day[field], 0);
+  return {
+    tokens: Math.max(daily('tokens'), ended('tokens')),
+    usd: Math.max(daily('nanoUsd'), Math.round(ended('usd') * 1e9)) / 1e9,
   };
 }
 
