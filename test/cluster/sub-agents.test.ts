@@ -54,7 +54,6 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, sub-agents', { timeout: 
   it('keep each of 20 users within their limit through the kill of a node', async () => {
     const cluster = await servers.create({ leaseMs: 8000 });
     const options = { ...cluster.settings, node: 'killed', home: cluster.homeOf('killed') };
-    // Each partition reserves much for an agent's calls until its model has answered there, so not all eight may start at once.
-    await expectUsersWithinLimits(options, (desk) => cluster.open(desk), 2);
+    await expectUsersWithinLimits(options, (desk) => cluster.open(desk));
   });
 });

@@ -106,10 +106,11 @@ export interface ModelCall<T> {
   readonly model: string;
   readonly provider?: string;
   readonly baseUrl?: string | null | undefined;
-  /** This and the next two fields are used only to estimate the cost. */
+  /** This and the next three fields are used only to estimate the cost. */
   readonly prompt: unknown;
   readonly maxOutputTokens?: number | undefined;
   readonly imageCount?: number;
+  readonly providerSettings?: readonly unknown[];
   /** The SDK's messages, with the instructions. */
   readonly messages: readonly unknown[];
   readonly signal: AbortSignal | undefined;

@@ -19,8 +19,6 @@ if (process.argv[1] === import.meta.filename) {
   const [url, openOptions] = JSON.parse(process.argv[2]);
   const { desk, support } = defineSupervised(url);
   const app = await desk.open(openOptions);
-  // Until a model has answered an agent once, each of its calls reserves so much that a user can afford only two at a time.
-  await app.forUser('earlier').call(support.contract, { chat: 'c', text: 'earlier' });
   for (const id of ['first', 'second', 'third']) {
     await Promise.all(USERS.map((user) => app.forUser(user).send(support.contract, { chat: 'c', text: user }, { id })));
   }

@@ -16,7 +16,7 @@ async function meteredProvider() {
   const meter = { usd: Object.fromEntries(USERS.map((user) => [user, 0])), isStalling: true, stalled: 0, lastCallAt: 0 };
   const { url } = await modelServer(({ messages, tools }) => {
     const user = textOf(messages.find(({ role }) => role === 'user'));
-    if (USERS.includes(user)) meter.usd[user] += CALL_USD;
+    meter.usd[user] += CALL_USD;
     meter.lastCallAt = Date.now();
     const results = messages.slice(messages.findLastIndex(({ role }) => role !== 'tool') + 1).map(textOf);
     if (results.length > 0) return { usage, text: results.join('; ') };
@@ -29,8 +29,8 @@ async function meteredProvider() {
   return Object.assign(meter, { url });
 }
 
-/** `options` opens the fleet in the process that is killed, and `open` opens it again. The kill waits for `parallel` calls of one user. */
-export async function expectUsersWithinLimits(options, open, parallel = TOPICS.length) {
+/** `options` opens the fleet in the process that is killed, and `open` opens it again. The kill waits for all eight calls of one user. */
+export async function expectUsersWithinLimits(options, open) {
   const meter = await meteredProvider();
   const program = join(import.meta.dirname, 'supervised-fleet.ts');
   const child = spawn(process.execPath, [program, JSON.stringify([meter.url, options])], {
@@ -38,7 +38,7 @@ export async function expectUsersWithinLimits(options, open, parallel = TOPICS.l
   });
   onTestFinished(() => void child.kill('SIGKILL'));
   await once(child.stdout, 'data');
-  await expect.poll(() => meter.stalled, POLLING).toBeGreaterThanOrEqual(parallel);
+  await expect.poll(() => meter.stalled, POLLING).toBe(TOPICS.length);
   child.kill('SIGKILL');
   await once(child, 'close');
   meter.isStalling = false;

@@ -52,6 +52,7 @@ export function durableModel(
       baseUrl: modelSource(model).baseUrl,
       prompt: [params.prompt, params.tools],
       maxOutputTokens: params.maxOutputTokens,
+      providerSettings: [params.providerOptions],
       messages: params.prompt,
       signal: params.abortSignal,
       onAborted,

@@ -145,6 +145,7 @@ function callModel<T extends Response>(
     baseUrl: modelSource(model).baseUrl,
     prompt: [request.systemInstructions, request.input, request.tools],
     maxOutputTokens: request.modelSettings.maxTokens,
+    providerSettings: [request.prompt, request.conversationId, request.previousResponseId, request.modelSettings.providerData],
     messages: [
       { role: 'system', content: request.systemInstructions ?? '' },
       ...((request.conversationId ?? request.previousResponseId) === undefined ? [] : [PROVIDER_HISTORY]),

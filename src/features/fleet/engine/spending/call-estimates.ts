@@ -1,7 +1,9 @@
 /**
  * Estimates the usage of a model call before it starts: a ceiling to reserve, and what to charge if the call is interrupted. A
  * prompt's length says little until the model has reported its usage once, so each agent remembers what its models report.
+ * For its first call, it takes what the process has seen of the same model, endpoint and options.
  */
+import { sha256Hex } from '../../../../core/kernel/index.ts';
 import type { CallEstimate } from '../core/limits/budgets.ts';
 import { modelSpend, type ModelUsage, spendDetails } from '../definition/usage.ts';
 
@@ -29,6 +31,8 @@ export type EstimatedCall = Parameters<typeof modelSpend>[1] & {
   /** The messages and tools, or the values to embed. */
   readonly prompt: unknown;
   readonly maxOutputTokens?: number | undefined;
+  /** The settings that can make a provider add input, such as a stored prompt. Without them, the call is like no other agent's. */
+  readonly providerSettings?: readonly unknown[] | undefined;
 };
 
 interface Trend {
@@ -46,6 +50,7 @@ interface PromptSize {
 }
 
 const histories = new WeakMap<object, Map<string, History>>();
+const processHistories = new Map<string, History>();
 
 export class CallEstimator {
   readonly #histories: Map<string, History>;
@@ -62,7 +67,7 @@ export class CallEstimator {
   estimate(): CallEstimate {
     const { imageCount = 0, pricePerImage = 0 } = this.#call;
     const { tokensMax, isMeasured } = this.#measure();
-    const history = this.#histories.get(this.#key);
+    const history = this.#histories.get(this.#key) ?? processHistories.get(this.#processKey() ?? '');
     const extraInput = Math.max(history?.extraInput.peak ?? 0, history !== undefined && isMeasured ? 0 : UNKNOWN_INPUT_TOKENS);
     const pricing = { ...this.#call, baseUrl: this.#call.baseUrl ?? history?.baseUrl };
     const price = (input: number, output: number): ReturnType<typeof modelSpend> =>
@@ -93,13 +98,32 @@ export class CallEstimator {
   /** Notes the usage of the finished call. It does nothing unless the call was estimated, which spares a fleet without a budget. */
   learn({ inputTokens = 0, outputTokens = 0, totalTokens = 0 }: ModelUsage, baseUrl?: EstimatedCall['baseUrl']): void {
     if (this.#size === undefined) return;
-    const before = this.#histories.get(this.#key);
-    if (before === undefined && this.#histories.size >= MODELS_MAX) this.#histories.clear();
-    this.#histories.set(this.#key, {
-      extraInput: addToTrend(before?.extraInput, Math.max(0, inputTokens - this.#size.tokens)),
-      output: addToTrend(before?.output, Math.max(outputTokens, totalTokens - inputTokens)),
-      baseUrl,
-    });
+    const extraInput = Math.max(0, inputTokens - this.#size.tokens);
+    const output = Math.max(outputTokens, totalTokens - inputTokens);
+    const add = (known: Map<string, History>, key: string): void => {
+      const before = known.get(key);
+      if (before === undefined && known.size >= MODELS_MAX) known.clear();
+      known.set(key, {
+        extraInput: addToTrend(before?.extraInput, extraInput),
+        output: addToTrend(before?.output, output),
+        baseUrl,
+      });
+    };
+    add(this.#histories, this.#key);
+
+    const processKey = this.#processKey();
+    if (processKey !== undefined) add(processHistories, processKey);
+  }
+
+  /** It is a hash, because the settings may have credentials. */
+  #processKey(): string | undefined {
+    const { provider, baseUrl, model, providerSettings } = this.#call;
+    if (providerSettings === undefined || baseUrl == null || !this.#measure().isMeasured) return undefined;
+    try {
+      return sha256Hex(JSON.stringify([provider, baseUrl, model, providerSettings]));
+    } catch {
+      return undefined; // the settings are no JSON
+    }
   }
 
   get #outputCap(): number {

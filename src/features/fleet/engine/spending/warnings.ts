@@ -1,4 +1,4 @@
-/** Warns of calls that budgets cannot count. A process gives each warning once. */
+/** The warnings of the model adapters, each of which a process gives once. */
 import { warnOnce } from '../execution/replay-check.ts';
 
 export function warnOncePerProcess(message: string): void {
