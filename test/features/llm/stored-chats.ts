@@ -56,6 +56,39 @@ export function storedChatTests(sdk, open) {
     expect(messages.at(-1).id).toEqual(chat.lastMessage.id);
   });
 
+  it.each([
+    ['text', []],
+    ['a large file', [{ type: 'file', mediaType: 'image/png', url: `data:image/png;base64,${'A'.repeat(200_000)}` }]],
+  ])('a message with %s that is stopped before its turn began stays in the history', async (_, files) => {
+    const isBusy = Promise.withResolvers();
+    const isFree = Promise.withResolvers();
+    const onMessage = ({ chat }) => chat === 'other' && (isBusy.resolve(), isFree.promise);
+    const { app, say, request, history, page, prompt, chats } = await setUp({ perKey: { concurrency: 1 }, onMessage });
+    await (await page()).sendMessage({ text: 'first' });
+    const other = say('a', 'hello', 'other');
+    await isBusy.promise;
+    const message = { id: 'm2', role: 'user', parts: [...files, { type: 'text', text: 'Quixobar' }] };
+    const { body } = await request('a', '', { id: 'main', message });
+    expect(await (await request('a', '/main/stop', {})).json()).toEqual({ stopped: true });
+    await body.cancel();
+    const [stopped] = (await app.find({ attributes: { messageId: 'm2' } })).messages;
+    expect(
+      await app
+        .stream(stopped.id)
+        .chunks()
+        .catch(() => []),
+    ).toEqual([]);
+    expect((await history()).at(-1)).toEqual(message);
+
+    isFree.resolve();
+    await other;
+    await (await page()).sendMessage({ text: 'last' });
+    expect(lines(await history())).toEqual([...exchanges('first'), 'Quixobar', ...exchanges('last')]);
+    expect(prompt()).toContain('Quixobar');
+    await chats.delete('a', 'main');
+    expect(JSON.stringify(await app.exportUser('a'))).not.toContain('Quixobar');
+  });
+
   it('users with the same chat id neither see nor wait for each other, also through another agent', async () => {
     const { app, support, say, prompt, history, chats } = await setUp();
     await say('a', `secret ${'x'.repeat(70_000)}`);

@@ -18,6 +18,7 @@ import { mayBeTurnOf } from '../../../migrations/features/llm/state-only-turns.t
 import { isToolApprovalRequest } from '../durable-calls.ts';
 import { omittedFile } from './attachments.ts';
 import type { ClientResult } from './client-tools.ts';
+import type { StoredMessage } from './earlier-turns.ts';
 import { rejectingApprovals } from './ending-turn.ts';
 import { chatContract, type ChatMessage, type UnfinishedTurn } from './message.ts';
 import { ownTurns, type Turn, userTag } from './model-view.ts';
@@ -197,6 +198,7 @@ export class Conversation {
   history(threads: readonly OwnThread[]): ReturnType<typeof readHistory> {
     return readHistory(threads, async (turn) => {
       if (isOpen(turn)) return { ...NO_CONTENT, question: await this.#readQuestion(turn).catch(undefinedIfMissing) };
+      if (turn.data !== undefined) return { ...NO_CONTENT, question: unbegunQuestion(turn) };
       return (await this.read(turn.id).catch(undefinedIfMissing)) ?? NO_CONTENT; // it may be deleted meanwhile
     });
   }
@@ -242,9 +244,10 @@ export class Conversation {
 
   /** Summarizes a turn that was stopped or has failed, for the model's history. Returns null if it has completed after all. */
   async #summarize(turn: TurnInfo): Promise<UnfinishedTurn | null> {
-    const { question, chunks, state } = await this.read(turn.id);
+    const { question: written, chunks, state } = await this.read(turn.id);
     const parts = buildUiParts(chunks).filter((part) => !isSubAgentText(part));
     if (state === 'completed') return null;
+    const question = written ?? unbegunQuestion(messagesInOrder(await this.threads()).find(({ id }) => id === turn.id));
     const identity = { id: turn.id, messageId: String(turn.attributes.messageId), replaces: turn.attributes.replaces === true };
     // If a turn failed without calling a tool, leave its text out of the history. The model may have rejected that text, for
     // example as too long, and every later turn would then fail too.
@@ -253,6 +256,12 @@ export class Conversation {
     const ending = state === 'failed' ? '[This answer failed here.]' : '[The user stopped this answer here.]';
     return { ...identity, exchange: { text, answer: [...parts.flatMap(summarizePart), ending].join('\n') } };
   }
+}
+
+/** The user's message of a turn that has ended before it began. An import or a deletion has none. */
+function unbegunQuestion(turn: ThreadMessage | undefined): Question | undefined {
+  const message = turn?.data as StoredMessage | undefined;
+  return message?.skeinChange === undefined ? message : undefined;
 }
 
 export function isOpen({ state }: { readonly state: string }): boolean {

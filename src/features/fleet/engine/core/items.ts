@@ -58,6 +58,8 @@ export interface View extends MessageMetadata {
   readonly time: Millis;
   /** Set if the view is kept for as long as its thread. */
   thread?: ThreadPlace;
+  /** In a thread: the message's stored data, until the handler writes to the stream. A turn that never begins has nothing else. */
+  data?: Json;
   name?: string;
   /** Set if the attribute index lists its chosen id, so that it is found without its user. */
   isNameIndexed?: true;

@@ -1,7 +1,7 @@
 /** The questions that a chat asks about its threads (see `core/threads.ts`), and their answers. */
 import type { Attributes, StreamEntry } from '../core/index.ts';
 import { createHash } from 'node:crypto';
-import type { QuestionOf } from '../../../../core/kernel/index.ts';
+import type { Json, QuestionOf } from '../../../../core/kernel/index.ts';
 import type { Asker } from '../../../../platform/ask.ts';
 
 const SLICE_CHARS = 2_000_000;
@@ -23,7 +23,8 @@ export type ReadThreads = Asker<ThreadQueries, 'read'>;
 
 export type ListedThread = Readonly<{ name: string; at: number }>;
 
-export type ThreadMessage = Readonly<{ id: string; at: number; state: string; attributes: Attributes }>;
+/** `data` is set for a message that has ended before its handler wrote anything. */
+export type ThreadMessage = Readonly<{ id: string; at: number; state: string; attributes: Attributes; data?: Json }>;
 
 /** A thread's state is a list with an entry for each message. `isKept` says that a stream of the thread has its content too. */
 export interface ThreadEntry {

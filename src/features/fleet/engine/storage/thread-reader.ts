@@ -9,6 +9,7 @@ import {
   statePrefix,
   THREAD_INDEX_TABLE,
   USER_TABLE,
+  VIEW_TABLE,
   writersPrefix,
   type StreamEntry,
 } from '../core/index.ts';
@@ -81,7 +82,9 @@ export class ThreadReader {
       const part = (await readParts(port, id, user)).find((found) => found.agent === agent);
       if (part === undefined) return [];
       const { state, attributes = {} } = part;
-      return indexed.has(id) || this.#unindexed.isTurn(id, attributes, all) ? [{ id, at, state, attributes }] : [];
+      if (!indexed.has(id) && !this.#unindexed.isTurn(id, attributes, all)) return [];
+      const isUnwritten = part.error !== undefined && part.batches === undefined;
+      return [{ id, at, state, attributes, ...(isUnwritten && (await this.#unwrittenData(agent, id))) }];
     };
     const messages: ThreadMessage[] = [];
     const step = isBrief === true ? 1 : PAGE;
@@ -96,6 +99,13 @@ export class ThreadReader {
     }
     const users = [...new Set(index.map(({ value }) => value.user))].slice(0, 2);
     return { messages, entries, own, isShared, users };
+  }
+
+  async #unwrittenData(agent: string, id: string): Promise<Pick<ThreadMessage, 'data'>> {
+    const [record] = await this.#port.read(FLOW_ACTOR, { table: VIEW_TABLE, keys: [`${id}/${agent}`] });
+    const view = record && recordValue(VIEW_TABLE, record.value);
+    if (typeof view !== 'object' || view.data === undefined) return {};
+    return { data: await loadPayload(this.#port.blobs, view.data, 'a message') };
   }
 
   async #entries(owner: string): Promise<ThreadEntry[]> {

@@ -122,6 +122,7 @@ export function addToThread(item: Item, items: Items, out: Effects): void {
   const name = getField(message?.data, THREAD_NAME);
   const thread = { key, name: typeof name === 'string' ? name : key, user: userHash(user), at, order };
   record.view = { time: message?.time ?? at, ...record.view, thread };
+  if (message !== null && record.view.batches === undefined) record.view.data = message.data;
   items.save(item);
   for (const indexKey of threadIndexKeys(item.key, thread)) out.put(THREAD_INDEX_TABLE, indexKey, thread);
 }
@@ -171,6 +172,7 @@ export function deleteView(expired: ExpiredView, limit: number, out: Effects): E
 function appendBatch({ key, record }: Item, batch: Json, out: Effects): void {
   const view = record.view!;
   view.batches = (view.batches ?? 0) + 1;
+  delete view.data;
   out.put(CHUNK_TABLE, chunkKey(key, view.batches), batch);
 }
 
