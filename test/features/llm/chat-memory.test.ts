@@ -170,6 +170,35 @@ describe.each(SDKS)('a chat with memory on $name', (sdk) => {
   });
 });
 
+describe('after a failed extraction', () => {
+  async function missed() {
+    const extraction = { text: FACTS.text };
+    const chat = await setUp((url) => SDKS[0].chatAgent(url, {}, { memory: true, group: true }), extraction);
+    const tell = async (text, answer, user = 'ann') => {
+      extraction.text = answer;
+      await chat.say({ chat: 'a', user, text });
+      return JSON.parse(chat.requests.at(-1).messages.at(-1).content).conversation;
+    };
+    await tell('I am vegetarian', FACTS.text);
+    await tell('I live in Oslo', 'Sorry.');
+    return { ...chat, tell };
+  }
+
+  it('the next turn of the same user makes up for it, once', async () => {
+    const { tell } = await missed();
+    expect(await tell('hello', FACTS.text, 'bo')).not.toContain('Oslo');
+    expect(await tell('thanks', FACTS.text)).toContain('user: I live in Oslo');
+    expect(await tell('bye', FACTS.text)).not.toContain('Oslo');
+  });
+
+  it('the turn teaches nothing once a memory has been erased, which it may repeat', async () => {
+    const { app, tell } = await missed();
+    const memory = await app.memory();
+    await memory.forget([memory.engrams()[0].id]);
+    expect(await tell('thanks', FACTS.text)).not.toContain('Oslo');
+  });
+});
+
 it("if a user's memories do not all fit in the prompt, it keeps the relevant, important, oldest and newest ones", async () => {
   const { tell, memory, lastPrompt } = await scripted(SDKS[0]);
   for (let i = 0; i < 120; i++) {

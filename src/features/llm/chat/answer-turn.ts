@@ -122,7 +122,7 @@ export async function answerTurn<Item, O extends DurableOptions>(
   await finished.begin();
   const copied = name === undefined ? [] : await adoptTurns(ctx, state, { name, thread }, sdk, chat.compact !== undefined);
   const stored = [...state, ...copied];
-  const turns = withMessage(stored, ctx.message.id, message, sdk);
+  let turns = withMessage(stored, ctx.message.id, message, sdk);
   const adopted = copied.at(-1)?.id ?? last?.adopted;
   turns.push({
     ...turns.pop()!,
@@ -163,8 +163,7 @@ export async function answerTurn<Item, O extends DurableOptions>(
     ({ text } = answer);
     if (options.stream === false && ctx.patched('skein: whole answer')) void ctx.write(text);
     await writeMetadata(ctx, chat, { message, ...answer });
-    const learned = await memory?.learn(`user: ${message.text}\nassistant: ${text}`, extractor, options, turns.at(-2));
-    if (learned !== undefined) turns[newest] = { ...turns[newest]!, learned };
+    turns = (await memory?.learn(`user: ${message.text}\nassistant: ${text}`, extractor, options, turns)) ?? turns;
   } catch (error) {
     const refusal = findRefusal(error);
     if (refusal === undefined) {

@@ -15,6 +15,7 @@ import { asObject } from './requests.ts';
 
 const RELATED_MEMORIES_MAX = 20;
 const PREVIOUS_MESSAGE_CHARS_MAX = 4000;
+const PENDING_TURNS_MAX = 4;
 const QUERY_CHARS_MAX = 4000;
 const BACKGROUND_CHARS_MAX = 8000;
 const BACKGROUND_HEADING =
@@ -52,6 +53,8 @@ function extractionPrice(
 export interface LearnedHashes {
   readonly user: string;
   readonly facts: readonly string[];
+  /** Set if the extraction has failed, so that a later turn makes up for it. `facts` are then the user's memories at that time. */
+  readonly isPending?: true;
 }
 
 interface PreviousTurn {
@@ -122,25 +125,35 @@ export class TurnMemory {
   }
 
   /**
-   * Learns the facts of an answered turn, and erases those that the user has asked to forget. Returns what to store as the turn's
-   * `learned`. A failure leaves a warning and the attribute `memory: 'not-learned'`.
+   * Learns the facts of an answered turn, and erases those that the user has asked to forget. The turn is the last of `turns`, which
+   * are returned with their new `learned`. After a failure it has the attribute `memory: 'not-learned'`, and is pending.
    */
-  async learn(
+  async learn<Turn extends PreviousTurn>(
     conversation: string,
     extractor: Extractor,
     { price }: DurableOptions,
-    previous?: PreviousTurn,
-  ): Promise<LearnedHashes | undefined> {
+    turns: readonly Turn[],
+  ): Promise<Turn[]> {
     const ctx = this.#ctx;
     const { model, instructions } = this.#options;
     const modelPrice = extractionPrice(this.#options, price);
     // The prompt quotes the recalled memories, which must stay out of the journal.
     const options = { ...(modelPrice !== undefined && { price: modelPrice }), recordPrompts: false };
     const warn = (text: string): void => process.emitWarning(`the chat turn ${ctx.message.id} ${text}`, 'SkeinWarning');
+    const pending = turns.filter(
+      ({ id, learned }) => learned?.isPending === true && learned.user === hashSaltedByTurn(id, this.#user),
+    );
+    const missed = pending.filter((turn) => this.#mayExtractFrom(turn)).slice(-PENDING_TURNS_MAX);
+    const previous = missed.length === 0 ? turns.at(-2) : undefined;
+    const hashes = (facts: readonly { readonly text: string }[]): LearnedHashes => ({
+      user: hashSaltedByTurn(ctx.message.id, this.#user),
+      facts: facts.map(({ text }) => hashSaltedByTurn(ctx.message.id, text)),
+    });
+
     try {
       const extracted = await extractFacts({
         settings: extractor(model, { ...options, stream: false, modelStep: EXTRACTION_STEP }),
-        conversation,
+        conversation: [...missed.map(({ items }) => formatTurn(items)), conversation].join('\n'),
         previous: previous !== undefined && this.#mayExtractFrom(previous) ? formatTurn(previous.items) : undefined,
         known: this.#recalled.map(knownToUser),
         now: ctx.message.time,
@@ -148,16 +161,16 @@ export class TurnMemory {
       });
       for (const { reason } of extracted.rejected) warn(`left out a fact: ${reason}`);
       const facts = await storeFacts(ctx, extracted);
+      const settled = turns.map((turn) => (pending.includes(turn) ? withoutLearned(turn) : turn));
       // A request to forget usually repeats the fact.
-      if (extracted.forget !== null) return undefined;
-      const { id } = ctx.message;
-      return { user: hashSaltedByTurn(id, this.#user), facts: facts.map(({ text }) => hashSaltedByTurn(id, text)) };
+      return extracted.forget === null ? withLearned(settled, hashes(facts)) : settled;
     } catch (error) {
       if (ctx.signal.aborted) throw error;
       // Only the name, because the message may quote the user, and an erasure does not reach logs.
-      warn(`learned nothing (${error instanceof Error ? error.name : errorMessage(error)}): see its last step`);
+      warn(`leaves learning to the next turn (${error instanceof Error ? error.name : errorMessage(error)}): see its last step`);
       ctx.setAttributes({ memory: 'not-learned' });
-      return undefined;
+      const own = this.#recalled.filter((record) => knownToUser(record).id !== undefined);
+      return withLearned(turns, { ...hashes(own), isPending: true });
     }
   }
 
@@ -166,6 +179,15 @@ export class TurnMemory {
     if (learned?.user !== hashSaltedByTurn(id, this.#user)) return false;
     return learned.facts.every((hash) => this.#recalled.some(({ text }) => hashSaltedByTurn(id, text) === hash));
   }
+}
+
+function withLearned<Turn extends PreviousTurn>(turns: readonly Turn[], learned: LearnedHashes): Turn[] {
+  return turns.map((turn, i) => (i === turns.length - 1 ? { ...turn, learned } : turn));
+}
+
+function withoutLearned<Turn extends PreviousTurn>(turn: Turn): Turn {
+  const { learned: _, ...rest } = turn;
+  return rest as Turn;
 }
 
 function memoriesThatFit(records: readonly memory.EngramRecord[], chars: number): memory.EngramRecord[] {
