@@ -260,7 +260,7 @@ export class Conversation {
 
 /** The user's message of a turn that has ended before it began. An import or a deletion has none. */
 function unbegunQuestion(turn: ThreadMessage | undefined): Question | undefined {
-  const message = turn?.data as StoredMessage | undefined;
+  const message = turn?.data as unknown as StoredMessage | undefined;
   return message?.skeinChange === undefined ? message : undefined;
 }
 

@@ -26,8 +26,8 @@ import {
 import type { ClaimState } from './claims.ts';
 import { covers, subtractAmount } from './key-budget.ts';
 import { awaitsAllowance } from './key-limits.ts';
-import { isMessageAccount, ownMessageAccount } from './message-accounts.ts';
-import { agentOfAccount, ownKeyAccount, payingAgents, payingKeys } from './payers.ts';
+import { ownMessageAccount } from './message-accounts.ts';
+import { agentOfAccount, isMessageAccount, ownKeyAccount, payingAgents, payingKeys } from './payers.ts';
 import { Reservations } from './reservations.ts';
 import { FIRST_STEP, siteName } from './site-costs.ts';
 

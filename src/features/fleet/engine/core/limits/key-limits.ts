@@ -26,8 +26,8 @@ import {
 import type { Lifecycle } from '../lifecycle.ts';
 import { hashToPartition } from '../partitions/layout.ts';
 import type { OwnedAccounts } from './holds.ts';
-import { chargeMessage, isMessageAccount, messageBalance, partitionOfAccount } from './message-accounts.ts';
-import { agentOfAccount, ownKeyAccount, payingKeys } from './payers.ts';
+import { chargeMessage, messageBalance, partitionOfAccount } from './message-accounts.ts';
+import { agentOfAccount, isMessageAccount, ownKeyAccount, payingKeys } from './payers.ts';
 import type { KeyLimit } from '../plan.ts';
 import { burstSize } from './rate.ts';
 import type { FlowMessage } from '../handlers/run-payload.ts';

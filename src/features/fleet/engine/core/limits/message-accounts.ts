@@ -7,10 +7,6 @@ import type { Lifecycle } from '../lifecycle.ts';
 import { type Amount, inDollars, toAmount } from './budgets.ts';
 import type { OwnedAccounts } from './holds.ts';
 
-export function isMessageAccount(account: string): boolean {
-  return account.includes('/@');
-}
-
 /** Undefined if the item's agent has no `maxCostUsd`. */
 export function ownMessageAccount(item: Item, work: Lifecycle): string | undefined {
   const { name, maxCostUsd } = work.queueFor(item).agent;

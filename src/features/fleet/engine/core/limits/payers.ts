@@ -4,7 +4,6 @@
  * budget, or the account of a calling message with `maxCostUsd` (see `message-accounts.ts`).
  */
 import type { FlowAgent } from '../plan.ts';
-import { isMessageAccount } from './message-accounts.ts';
 
 /** The fields of an `ItemRecord` that name its accounts. */
 interface Spender {
@@ -40,6 +39,10 @@ export function payingAgents({ payers }: Spender): readonly string[] {
 /** The accounts that one partition owns: those of keys and of messages. */
 export function payingKeys({ payers }: Spender): readonly string[] {
   return payers?.filter((payer) => payer.includes('/')) ?? NONE;
+}
+
+export function isMessageAccount(account: string): boolean {
+  return account.includes('/@');
 }
 
 export function agentOfAccount(account: string): string {
