@@ -316,12 +316,14 @@ export class Accounting {
   }
 
   /** An operation that reserves nothing claims nothing from its own key or message, which `admit` has checked already. */
-  #claimKeys(item: Item, { at, reserve, ceiling }: AdmitRequest, now: Millis, out: Effects): ClaimState {
+  #claimKeys(item: Item, { at, kind, reserve, ceiling }: AdmitRequest, now: Millis, out: Effects): ClaimState {
     const { agent } = this.#workload.queueFor(item);
     const amount = reserve ?? ceiling;
     if (amount === undefined && agent.isMetered === true) return 'granted';
 
-    const own = amount === undefined ? [] : [ownKeyAccount(item.record, agent), ownMessageAccount(item, this.#workload)];
+    // The agents that a gather asks make their own claims, which must not wait for the gather's.
+    const message = kind === 'step' ? ownMessageAccount(item, this.#workload) : undefined;
+    const own = amount === undefined ? [] : [ownKeyAccount(item.record, agent), message];
     const demand = { ...(amount && { amount: toAmount(amount) }), ...(ceiling && { isCeiling: true as const }) };
     for (const account of [...own, ...payingKeys(item.record)]) {
       if (account === undefined || (at >= COMPENSATIONS && isMessageAccount(account))) continue;
