@@ -106,10 +106,11 @@ export interface ModelCall<T> {
   readonly model: string;
   readonly provider?: string;
   readonly baseUrl?: string | null | undefined;
-  /** This and the next two fields are used only to estimate the cost. */
+  /** This and the next three fields are used only to estimate the cost. */
   readonly prompt: unknown;
   readonly maxOutputTokens?: number | undefined;
   readonly imageCount?: number;
+  readonly providerSettings?: readonly unknown[];
   /** The SDK's messages, with the instructions. */
   readonly messages: readonly unknown[];
   readonly signal: AbortSignal | undefined;
@@ -176,7 +177,6 @@ export class DurableCalls {
       if (runningStep() === undefined) this.failMessage(error);
       else failRunningStep(error);
     },
-    warn: warnOnce,
   };
 
   /** `sdk` returns the exports of the SDK, among which a stored error finds its class again. */
@@ -320,7 +320,7 @@ export class DurableCalls {
       call,
       undefined,
       undefined,
-      () => countingUsage(`the step ${name}`, this.#account, run),
+      () => countingUsage(this.#account, run),
       () => {},
     )) as Awaited<T>;
   }
@@ -371,7 +371,7 @@ export class DurableCalls {
     if (this.#tools.failure !== undefined) throw this.#tools.failure;
     const fromPage = this.turn && replayClientCall(this.#ctx, call);
     const execute = this.turn?.startTool(call) ?? fromPage ?? given;
-    const run: RunTool = (...args) => countingUsage(`the tool ${name}`, this.#account, () => execute(...args));
+    const run: RunTool = (...args) => countingUsage(this.#account, () => execute(...args));
     const { toolSteps: byName = {} } = this.#options;
     const options = Object.hasOwn(byName, name) ? byName[name] : undefined;
     const show = (output: unknown): void =>

@@ -40,7 +40,7 @@ import type { StepLink } from './execution-types.ts';
 import { type FlowPort, readAll } from '../port.ts';
 import { Closers } from './closers.ts';
 import type { HandlerServices } from './context-services.ts';
-import { agentOfAccount, payingAgents } from '../core/limits/payers.ts';
+import { agentOfAccount, isMessageAccount, payingAgents } from '../core/limits/payers.ts';
 import { createAgentRuntime } from './run-handler.ts';
 import type { FlowServices, Isolate, RunIo, SuspendedRun } from './run-services.ts';
 import { LetterUpkeep } from '../storage/letter-upkeep.ts';
@@ -370,7 +370,7 @@ export class FlowActivities {
 
   #paysDollars(payer: string): boolean {
     const plan = this.#plans.get(agentOfAccount(payer));
-    return (payer === plan?.name ? plan.budget : plan?.perKey?.budget)?.usd !== undefined;
+    return isMessageAccount(payer) || (payer === plan?.name ? plan.budget : plan?.perKey?.budget)?.usd !== undefined;
   }
 
   #keepInMemory(key: string, handler: SuspendedRun, listener: Listener): void {
@@ -422,7 +422,8 @@ export class FlowActivities {
     if (this.#batch === null) return;
     const { requests, sent } = this.#batch;
     this.#batch = null;
-    this.#port.report(requests).then(() => sent.resolve(), sent.reject);
+    // What the host does next is no part of the handler that has made the request.
+    inEmptyContext(() => this.#port.report(requests)).then(() => sent.resolve(), sent.reject);
   };
 }
 
