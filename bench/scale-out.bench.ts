@@ -1,5 +1,5 @@
 /**
- * The throughput of 2, 3, 4 and 6 nodes against one, with handlers that wait 2 s, as for a model. `BENCH_NODES=2,5` chooses other
+ * The throughput of 2, 3, 4 and 6 nodes against one, with handlers that wait 2 s, as for a model, and of three nodes without NATS. `BENCH_NODES=2,5` chooses other
  * counts. Needs PostgreSQL and `nats-server`.
  */
 import { compiled } from '../tools/bench/command.ts';
@@ -31,7 +31,18 @@ export default async function scaleOutBench(): Promise<readonly Measurement[]> {
       target: { ratio: (9 * count) / 10 },
     });
   }
-  return rows;
+
+  const withNats = rows[COUNTS.indexOf(3)];
+  if (withNats === undefined) return rows;
+  const withoutNats: Measurement = {
+    name: 'Throughput of 3 such nodes without NATS',
+    unit: 'items/s',
+    better: 'higher',
+    samples: await withNodes(bin, 3, measureThroughput, { hasNats: false }),
+    baseline: { name: 'with NATS', samples: withNats.samples },
+    target: { ratio: 0.9 },
+  };
+  return [...rows, withoutNats];
 }
 
 /** The rounds are consecutive windows of one continuous load. */

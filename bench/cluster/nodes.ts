@@ -9,7 +9,7 @@ import { startNats, startPostgres } from '../peers/servers.ts';
 
 export interface ClusterUrls {
   readonly store: string;
-  readonly nats: string;
+  readonly nats?: string;
 }
 
 interface RunningNode {
@@ -26,6 +26,7 @@ export async function withNodes<T>(
   bin: string,
   count: number,
   measure: (cluster: ClusterUrls, count: number) => Promise<T>,
+  { hasNats = true } = {},
 ): Promise<T> {
   const top = mkdtempSync(join(process.env.BENCH_DIRECTORY ?? '/var/tmp', 'skein-cluster-'));
   chmodSync(top, 0o755); // PostgreSQL may run as another user
@@ -34,7 +35,7 @@ export async function withNodes<T>(
   const broker = await startNats(join(top, 'nats'));
   const store = `postgres://postgres@127.0.0.1:${postgres.ports[0]}/postgres`;
   const nats = `nats://127.0.0.1:${broker.ports[0]}`;
-  const args = [bin, 'up', join(import.meta.dirname, 'fleet.ts'), '--store', store, '--nats', nats];
+  const args = [bin, 'up', join(import.meta.dirname, 'fleet.ts'), '--store', store, ...(hasNats ? ['--nats', nats] : [])];
   const nodes = Array.from({ length: count }, (_, index) => startNode([...args, '--home', join(top, `node${index}`)]));
   try {
     const deadline = performance.now() + START_MS_MAX;
@@ -44,7 +45,7 @@ export async function withNodes<T>(
       if (performance.now() > deadline) throw new Error(`the partitions did not spread over ${count} nodes`);
       await sleep(100);
     }
-    return await measure({ store, nats }, count);
+    return await measure(hasNats ? { store, nats } : { store }, count);
   } finally {
     await Promise.all(nodes.filter(({ child }) => child.kill('SIGKILL')).map(({ child }) => once(child, 'exit')));
     await Promise.all([postgres.stop(), broker.stop()]);

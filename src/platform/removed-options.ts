@@ -26,6 +26,7 @@ const REMOVED = {
     deduplicateEmitted: 'to handle every message, remove "idempotency" from the contract',
     'memory.weighConfidence': "use trust: { model: 'uniform', trust: 1000 }",
   },
+  open: { standby: 'delete it, because every node is active, also without NATS' },
   replay: { next: 'use "canary"' },
   memory: { federateUniversal: 'store what a federation must not get in another scope than "universal"' },
   shard: { atOnce: 'use "concurrency"' },

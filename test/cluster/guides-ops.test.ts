@@ -24,9 +24,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS', () => {
   const servers = useCluster({ ownServers: true });
 
   test('the cluster guide works as written', { timeout: 400_000 }, async () => {
-    const { store, nats } = await servers.create();
+    const { store } = await servers.create();
     await followGuide('docs/guides/cluster.md', scratchProject(), {
-      replace: { 'postgres://skein:password@db.internal/skein': store, 'nats://token@nats.internal:4222': nats },
+      replace: { 'postgres://skein:password@db.internal/skein': store },
     });
   });
 

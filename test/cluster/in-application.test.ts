@@ -212,7 +212,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a fleet inside an applic
     expect(handled).toEqual(['node COMMIT', 'client COMMIT']);
   });
 
-  it('serves a client through PostgreSQL alone, also while a standby takes over', async () => {
+  it('serves a client through PostgreSQL alone, also while its node is replaced', async () => {
     const cluster = await newCluster();
     const handled = [];
     const first = await cluster.open(echoFleet(handled), { node: 'a', nats: undefined });
@@ -221,18 +221,12 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a fleet inside an applic
     expect(await Promise.all(texts.map((text) => client.call(Echo, text)))).toEqual(texts);
     await client.send(Echo, 'wait', { id: 'waiting' });
 
-    const stop = new AbortController();
-    const stopped = cluster.open(echoFleet(), { node: 'c', nats: undefined, signal: stop.signal });
-    const standby = cluster.open(echoFleet(handled), { node: 'b', nats: undefined });
-    await until(() => cluster.events.filter(({ change }) => change === 'waiting').length === 2);
-    stop.abort();
-    await expect(stopped).rejects.toMatchObject({ code: 'closed' });
-
+    const second = await cluster.open(echoFleet(handled), { node: 'b', nats: undefined });
     const result = client.result('waiting');
     await first.drain();
     expect(await client.signal('waiting', 'go', 7)).toBe(true);
     expect(await result).toBe(7);
-    expect(await (await standby).call(Echo, 'last')).toBe('last');
+    expect(await second.call(Echo, 'last')).toBe('last');
     expect(handled).toHaveLength(texts.length + 2);
   });
 });

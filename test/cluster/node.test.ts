@@ -37,9 +37,12 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', { timeout: 120_
     return node;
   };
 
-  it('exchanges encrypted requests larger than the NATS max_payload with another node', async () => {
+  it.each([
+    ['NATS', {}],
+    ['PostgreSQL', { nats: undefined }],
+  ])('exchanges encrypted requests of up to 16 MiB with another node over %s', async (_, options) => {
     const cluster = await servers.create({ leaseMs: 60_000 });
-    const [a, b] = [await cluster.join('shop'), await cluster.join('shop')];
+    const [a, b] = [await cluster.join('shop', options), await cluster.join('shop', options)];
     b.serve({
       echo: async ({ text }) => ({ ok: true, text }),
       grow: async () => ({ ok: true, text: 'x'.repeat(17 << 20) }),
@@ -56,15 +59,13 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', { timeout: 120_
     await expect(a.ask({ node: 'nobody' }, { verb: 'echo' })).rejects.toThrow('the node nobody is not up');
   });
 
-  it('needs no NATS as the only node, and is reachable through its state directory or the database', async () => {
+  it('needs no NATS, and is reachable through its state directory or the database', async () => {
     const cluster = await servers.create();
     const a = await holding(cluster, new Set(), { nats: undefined });
     expect(await a.ask({ host: 'h1' }, { verb: 'who' })).toEqual({ ok: true, node: a.name });
     const beside = await cluster.link({ nats: undefined, home: a.home });
     expect(await beside.ask({ host: 'h1' }, { verb: 'who', padding: 'x'.repeat(100_000) })).toEqual({ ok: true, node: a.name });
     expect(await (await cluster.link()).ask({ host: 'h1' }, { verb: 'who' })).toEqual({ ok: true, node: a.name });
-    await expect(cluster.join('shop', { nats: undefined, standby: false })).rejects.toThrow(/several nodes need NATS/);
-    await expect(cluster.join('shop')).rejects.toThrow(/n1 .* runs without NATS/);
     expect(readFileSync(recordPath(a.home, 'shop'), 'utf8')).toContain(PASSWORD);
     expect(statSync(recordPath(a.home, 'shop')).mode & 0o077).toBe(0);
   });

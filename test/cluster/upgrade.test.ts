@@ -81,6 +81,37 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade', { ti
     expect(await database.query('SELECT features FROM skein.cluster_fleet')).toEqual([{ features: ANNOUNCEMENT.features }]);
   });
 
+  it.each([
+    ['with', {}],
+    ['without', { nats: undefined }],
+  ])('waits, %s NATS, until a node of 0.7.0 without NATS has stopped, which then cannot return', async (_, options) => {
+    const { cluster, writeOld, names } = await setUp();
+    const old = { ...ANNOUNCED['0.7.0'], nats: 'none' };
+    await writeOld(old);
+    const stop = new AbortController();
+    const stopped = cluster.join('shop', { ...options, signal: stop.signal });
+    const joining = cluster.join('shop', { ...options, node: 'new' });
+    await until(() => cluster.events.filter(({ change }) => change === 'waiting').length === 2);
+    stop.abort();
+    await expect(stopped).rejects.toMatchObject({ code: 'closed' });
+    expect(await names()).toEqual(['old']);
+
+    await writeOld(old, { lease: '0 seconds' });
+    const node = await joining;
+    await expect(writeOld(old)).rejects.toThrow('upgrade Skein on this node');
+    await node.close();
+    await writeOld(old);
+  });
+
+  it('refuses to start without NATS beside a node of 0.7.0 that has it', async () => {
+    const { cluster, writeOld } = await setUp();
+    await writeOld(ANNOUNCED['0.7.0']);
+    let outcome;
+    cluster.join('shop', { nats: undefined }).catch((error) => (outcome = error));
+    await until(() => writeOld(ANNOUNCED['0.7.0']).then(() => outcome));
+    expect(outcome).toMatchObject({ code: 'nats-required', message: expect.stringContaining('pass --nats') });
+  });
+
   it('runs beside the next format, and is refused once the fleet has left its own behind', async () => {
     const { cluster, database, writeOld } = await setUp();
     await writeOld({ ...ANNOUNCEMENT, format: FORMAT + 1 });

@@ -5,7 +5,7 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# Required: an existing Secret with the keys SKEIN_STORE and SKEIN_NATS.
+# Required: an existing Secret with the key SKEIN_STORE, and SKEIN_NATS if the nodes use NATS.
 # Its other keys become variables too, such as SKEIN_ENCRYPTION_KEY or a model's API key.
 existingSecret: ''
 

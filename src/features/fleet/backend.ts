@@ -25,6 +25,8 @@ export interface BackendContext {
   readonly report: ((event: FleetEvent) => void) | undefined;
   /** Told why a node that reopens has to wait. */
   readonly onWait: ((reason: string) => void) | undefined;
+  /** Told when a node has reached its database. */
+  readonly onConnected?: (() => void) | undefined;
   readonly telemetry: Metrics;
   readonly stopping: AbortController;
   /** Reports a failure that the fleet cannot recover from, and closes it. Not to be called before `start`. */

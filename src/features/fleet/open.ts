@@ -22,11 +22,13 @@ import { MeshService } from './mesh/service.ts';
 import { stateDirectory } from './names.ts';
 import { scheduleControl } from './schedules/control.ts';
 import { scheduleHandlers } from './schedules/requests.ts';
+import { refuseRemovedOptions } from '../../platform/removed-options.ts';
 import { subscribe, unsubscribe } from './subscriptions.ts';
 import type { FleetDefinition, OpenFleetOptions, RunningFleet } from './types.ts';
 
 export async function startFleet(definition: FleetDefinition, how: OpenFleetOptions): Promise<RunningFleet> {
   const { name } = definition;
+  refuseRemovedOptions(`fleet ${name}: open`, 'open', how);
   checkOptions<OpenFleetOptions>(`fleet ${name}: open`, how, {
     home: is.path,
     onEvent: is.function,
@@ -47,7 +49,8 @@ function startWhenPossible(
 ): Promise<FleetInstance> {
   const { home, signal } = how;
   const emitEvent = guarded(`onEvent of fleet ${definition.name}`, how.onEvent);
-  const start = (): Promise<FleetInstance> => startInstance(definition, how, onReopenWait);
+  const start = (onConnected?: () => void): Promise<FleetInstance> =>
+    startInstance(definition, how, { onWait: onReopenWait, onConnected });
   const onWait = (detail: string): void => {
     onReopenWait?.(detail);
     emitEvent?.({ kind: 'cluster', change: 'waiting', level: 'warn', node: how.node ?? '', detail });
@@ -68,7 +71,7 @@ function startWhenPossible(
 async function startInstance(
   definition: FleetDefinition,
   how: OpenFleetOptions & { readonly home: string },
-  onWait: BackendContext['onWait'],
+  progress: Pick<BackendContext, 'onWait' | 'onConnected'>,
 ): Promise<FleetInstance> {
   const { name } = definition;
   const { home } = how;
@@ -81,7 +84,7 @@ async function startInstance(
     else emitEvent({ kind: 'crashed', detail });
     close().catch(() => {}); // the original failure is already reported
   };
-  const context = { definition, how, report: emitEvent, telemetry, stopping, onFailed, onWait };
+  const context = { definition, how, report: emitEvent, telemetry, stopping, onFailed, ...progress };
   const backend = await (how.store === undefined
     ? embeddedBackend(context)
     : (await import('./cluster/open.ts')).clusterBackend(context, how.store));
@@ -142,7 +145,7 @@ async function startInstance(
     return { fleet, reopening: backend.reopening, onFailed, ended: () => (isEnding ? closed.promise : null) };
   } catch (error) {
     await close();
-    if (backend.isOutdated?.() === true && how.signal?.aborted !== true) return startInstance(definition, how, onWait);
+    if (backend.isOutdated?.() === true && how.signal?.aborted !== true) return startInstance(definition, how, progress);
     throw error;
   }
 }

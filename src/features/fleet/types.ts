@@ -144,7 +144,7 @@ export interface OpenFleetOptions extends ClusterOptions {
   readonly onEvent?: (event: FleetEvent) => void;
   /** With `false`, the fleet's sources and sinks do not run, as a test needs. Default: true. */
   readonly topics?: boolean;
-  /** While the disk is full, or the node is a standby, `open` waits. This signal ends that wait with a `ClosedError`. It has no effect on an open fleet. */
+  /** While the disk is full, or a node cannot join its cluster yet, `open` waits. This signal ends that wait with a `ClosedError`. It has no effect on an open fleet. */
   readonly signal?: AbortSignal;
   /** @internal The clock of the mesh, in milliseconds with a fraction. It must not go back. */
   readonly clock?: () => number;

@@ -28,7 +28,7 @@ export interface Prepared {
 export interface Listener {
   /** A constant SQL identifier. */
   readonly channel: string;
-  readonly onNotified: () => void;
+  readonly onNotified: (payload: string) => void;
   /** Called when a listening connection ends, after which notifications may be missed. */
   readonly onLost: () => void;
 }
@@ -78,7 +78,9 @@ export class DatabaseSession {
     if (this.#isPooled || this.#channels.has(channel)) return;
     await this.query(`LISTEN ${channel}`);
     this.#channels.add(channel);
-    this.client.on('notification', (notification) => notification.channel === channel && onNotified()).once('end', onLost);
+    this.client
+      .on('notification', (notification) => notification.channel === channel && onNotified(notification.payload ?? ''))
+      .once('end', onLost);
   }
 
   /** Detects a connection pooler, and applies the session settings if there is none. Call once, before the first statement. */

@@ -35,6 +35,8 @@ export const COMMANDS: Commands = Object.fromEntries(GROUPS.flatMap(({ commands 
 export const REMOVED: ReadonlyMap<string, string> = new Map([
   ['fleet', 'use skein shards'],
   ['memory seal', 'use skein memory encrypt'],
+  ['up --no-standby', 'leave out --no-standby: every node is active, also without NATS'],
+  ['watch --no-standby', 'leave out --no-standby: every node is active, also without NATS'],
   ['reject --yes', 'leave out --yes: skein reject never asks for confirmation'],
 ]);
 

@@ -120,14 +120,12 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            {{- /* By key as well: without them a pod would run an embedded fleet on a disk that goes with it. */}}
-            {{- range list "SKEIN_STORE" "SKEIN_NATS" }}
-            - name: {{ . }}
+            {{- /* By key as well: without it a pod would run an embedded fleet on a disk that goes with it. */}}
+            - name: SKEIN_STORE
               valueFrom:
                 secretKeyRef:
                   name: {{ quote $.Values.existingSecret }}
-                  key: {{ . }}
-            {{- end }}
+                  key: SKEIN_STORE
             {{- with $api.publicUrl }}
             - name: SKEIN_PUBLIC_URL
               value: {{ quote . }}

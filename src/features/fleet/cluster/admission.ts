@@ -1,24 +1,24 @@
 /**
  * Admits a starting node to its cluster by adding it to the roster, the table of nodes in PostgreSQL. A node is rejected if its
- * database cannot commit, its name is taken, its clock is skewed, another node is outdated, or the two cannot talk over
- * NATS. If neither has NATS, it is a *standby*: it waits, and takes over when the other has ended.
+ * database cannot commit, its name is taken, its clock is skewed, or it cannot work with a node of an earlier release.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ClosedError, SkeinError } from '../../../core/kernel/index.ts';
+import { describeMissingRoute, describeSoleNode } from '../../../migrations/features/fleet/cluster/nats-only.ts';
 import { type Database, missingPrivileges, trialCommit } from '../../../runtime/postgres/index.ts';
 import { describeOutdated, isOutdated, raiseFormat } from './format.ts';
 import { forgetDeadNodes, isLive, type NodeEntry, readRoster, removeNode, type Roster, writeNode } from './roster.ts';
 import type { FleetSettings, NodeInfo } from './types.ts';
 
 const SKEW_MS_MAX = 5000;
-const POLL_MS = 100;
-const STANDBY_POLL_MS = 250;
+const POLL_MS = 200;
 
 interface EntryOptions {
-  readonly mayStandBy: boolean;
   readonly signal: AbortSignal | undefined;
+  /** Called if the node waits for at most a lease period. */
   readonly onWait: (detail: string) => void;
-  readonly onStandby: (detail: string) => void;
+  /** Called if the node waits until another one is stopped. */
+  readonly onBlocked: (detail: string) => void;
 }
 
 /** Throws if the database cannot store a commit. Other missing privileges are a warning, since the fleet may never need them. */
@@ -40,13 +40,14 @@ export async function enterRoster(
   fleet: FleetSettings,
   entry: NodeEntry,
   replaces: string | null,
-  { mayStandBy, signal, onWait, onStandby }: EntryOptions,
+  { signal, onWait, onBlocked }: EntryOptions,
 ): Promise<void> {
   await forgetDeadNodes(database, fleet.name);
   const seenExpiries = new Map<string, number>();
-  let activeNode = '';
-  for (; ; await sleep(activeNode === '' ? POLL_MS : STANDBY_POLL_MS)) {
-    if (activeNode !== '' && signal?.aborted === true) throw new ClosedError(`the standby ${entry.name} was stopped`);
+  const blockers = new Set<string>();
+  for (; ; await sleep(POLL_MS)) {
+    if (blockers.size > 0 && signal?.aborted === true)
+      throw new ClosedError(`the node ${entry.name} was stopped while it waited`);
     const isAdmitted = await database.transaction(async (transaction) => {
       // The row lock serializes nodes that start at the same time.
       await transaction.query('SELECT 1 FROM skein.cluster_fleet WHERE name = $1 FOR UPDATE', [fleet.name]);
@@ -59,18 +60,19 @@ export async function enterRoster(
         (one) => one.session === replaces && one.machine === entry.machine && one.home === entry.home,
       );
       if (predecessor !== undefined) await removeNode(transaction, fleet.name, predecessor.session);
-      const conflicts = roster.nodes.flatMap((other) => {
-        const error = other === predecessor ? null : conflictWith(entry, other);
+      const others = roster.nodes.filter((other) => other !== predecessor && isLive(other));
+      const blocker = others.find((other) => conflictWith(entry, other) === null && describeSoleNode(other) !== null);
+      if (blocker !== undefined) {
+        if (!blockers.has(blocker.session)) onBlocked(describeSoleNode(blocker)!);
+        blockers.add(blocker.session);
+        return false;
+      }
+
+      const conflicts = others.flatMap((other) => {
+        const error = conflictWith(entry, other);
         return error === null ? [] : [{ other, error }];
       });
       for (const { other, error } of conflicts) {
-        if (mayStandBy && isStandbyFor(entry, other)) {
-          if (activeNode !== other.name) {
-            onStandby(`the node ${other.name} is up, and neither has NATS: waiting to take over from it`);
-          }
-          activeNode = other.name;
-          continue;
-        }
         // A later expiry than at the last poll means that the other node has renewed its lease, so it is alive.
         if (other.expiresAt > (seenExpiries.get(other.session) ?? Infinity)) throw error;
         if (seenExpiries.size === 0) {
@@ -86,10 +88,6 @@ export async function enterRoster(
   }
 }
 
-export function isStandbyFor(node: Pick<NodeEntry, 'name' | 'nats'>, other: NodeInfo): boolean {
-  return node.nats === 'none' && other.nats === 'none' && node.name !== other.name && !isOutdated(other);
-}
-
 /** Returns the error that prevents `node` from running beside `other`, or null if there is none or `other` is not alive. */
 export function conflictWith(node: Pick<NodeEntry, 'name' | 'nats'>, other: NodeInfo): SkeinError | null {
   if (!isLive(other)) return null;
@@ -101,19 +99,8 @@ export function conflictWith(node: Pick<NodeEntry, 'name' | 'nats'>, other: Node
       `a node named ${other.name} is already up (${where}): stop it, or pass another --node`,
     );
   }
-  if (node.nats === 'none') {
-    return new SkeinError(
-      'nats-required',
-      `the node ${other.name} is already up (${where}), and several nodes need NATS: start every node with --nats`,
-    );
-  }
-  if (other.nats === 'none') {
-    return new SkeinError(
-      'nats-required',
-      `the node ${other.name} (${where}) runs without NATS, which several nodes need: restart it with --nats`,
-    );
-  }
-  return null;
+  const missingRoute = describeMissingRoute(node.nats, other);
+  return missingRoute === null ? null : new SkeinError('nats-required', missingRoute);
 }
 
 /**

@@ -7,7 +7,7 @@ import { connectNats } from '../../../runtime/nats/client.ts';
 import type { Database } from '../../../runtime/postgres/index.ts';
 import { partitionCount } from '../names.ts';
 import { describePlacement, type Placement } from '../partition/placement.ts';
-import { clockProblem, conflictWith, isStandbyFor } from './admission.ts';
+import { clockProblem, conflictWith } from './admission.ts';
 import { describeOutdated, isOutdated } from './format.ts';
 import { describeHostRefusals } from './asker.ts';
 import { connectCluster, type ConnectClusterOptions, openDatabase } from './client.ts';
@@ -119,14 +119,14 @@ async function checkFleet(
     const ownSession = options.home === undefined ? undefined : readRecord(options.home, fleet.name)?.session;
     const node = { name: options.node, nats: hasNats === undefined ? 'none' : 'up' } as const;
     const conflict = live
-      .map((other) => (other.session === ownSession || isStandbyFor(node, other) ? null : conflictWith(node, other)))
+      .map((other) => (other.session === ownSession ? null : conflictWith(node, other)))
       .find((one) => one !== null);
     checks.push(check('node', conflict?.message ?? null, `no other node of ${fleet.name} is in the way of ${options.node}`));
   }
   if (live.length === 0) return [...checks, check('roster', null, `no node of ${fleet.name} is up`)];
   const outdated = live.filter(isOutdated);
   if (outdated.length > 0) return [...checks, check('roster', outdated.map(describeOutdated).join('; '), '')];
-  const pingErrors = hasNats === true ? await pingNodes(fleet, roster, options) : null;
+  const pingErrors = hasNats === false ? null : await pingNodes(fleet, roster, options);
   const unowned = roster.owners.filter(({ node }) => node === null);
   const isStarting = live.some(({ accepts, refuses }) => accepts.length + Object.keys(refuses).length === 0);
   const fallback = isStarting ? 'a node is starting: skein status says what it waits for' : 'a takeover may be under way';
@@ -165,10 +165,10 @@ export async function describeErasureWait(database: Database, fleet: string): Pr
   return `the fleet ${fleet} waits for a list of erasures, because its database may have been restored: run skein forget --apply FILE with the newest output of skein forget --list, or see skein status for the alternatives`;
 }
 
-/** Pings every live node over NATS. Returns the errors of those that did not answer, or null if all did. */
+/** Pings every live node. Returns the errors of those that did not answer, or null if all did. */
 async function pingNodes(fleet: FleetSettings, { nodes }: Roster, options: CheckClusterOptions): Promise<string | null> {
   const link = await connectCluster({ ...options, fleet: fleet.name });
-  const asked = nodes.filter((node) => isLive(node) && node.nats !== 'none');
+  const asked = nodes.filter(isLive);
   const answers = await Promise.allSettled(
     asked.map(({ name }) => link.ask({ node: name }, { verb: 'ping' }, { timeoutMs: PING_MS })),
   );

@@ -8,9 +8,8 @@ import { askSocket } from '../client/socket-request.ts';
 import { Asker, type EnvelopeTransport } from './asker.ts';
 import { describeOutdated, isOutdated } from './format.ts';
 import { readRecord, recordPath } from './node-record.ts';
-import { ClientMailbox } from './mailbox.ts';
-import { sendSealed } from './sealed-requests.ts';
-import { Messenger } from './messenger.ts';
+import { Mailbox } from './mailbox.ts';
+import { Messenger, NatsMessenger } from './messenger.ts';
 import type { RegionUrls } from './options.ts';
 import { RegionStores } from './regions/stores.ts';
 import { readRoster } from './roster.ts';
@@ -46,9 +45,9 @@ export async function connectCluster(options: ConnectClusterOptions): Promise<Cl
   try {
     const fleet = await findStoredFleet(database, options.fleet);
     const cipher = (): Promise<Keyring | null> => Keyring.open(database, fleet.name, security.keySource);
-    let connecting: Promise<Messenger> | null = null;
-    let messenger: Messenger | null = null;
-    const mailbox = new ClientMailbox(database);
+    let connecting: Promise<NatsMessenger> | null = null;
+    let messenger: NatsMessenger | null = null;
+    const mailbox = new Mailbox(database);
     let seal: MessageSeal | undefined;
     let sealing: Promise<MessageSeal> | null = null;
     // If the target node runs in `home`, use its command socket. The node's record in that directory names its process
@@ -64,14 +63,14 @@ export async function connectCluster(options: ConnectClusterOptions): Promise<Cl
           seal ??= await (sealing ??= cipher()
             .then((keyring) => openSeal(database, fleet.name, keyring))
             .finally(() => (sealing = null)));
-          return await sendSealed(mailbox, seal, node, envelope, signal);
+          return await new Messenger(mailbox, seal).send(node, envelope, signal);
         } catch (error) {
           const isTemporary = error instanceof SkeinError && (error.retryable || error.code === 'unreachable');
           throw isTemporary ? error : noRoute(errorMessage(error));
         }
       }
       connecting ??= (async () =>
-        Messenger.connect(withNatsSecurity(nats, security), fleet, await openSeal(database, fleet.name, await cipher())))();
+        NatsMessenger.connect(withNatsSecurity(nats, security), fleet, await openSeal(database, fleet.name, await cipher())))();
       messenger ??= await connecting.catch((error: Error) => {
         connecting = null;
         // The key is read from the database, which may be restarting.

@@ -4,6 +4,7 @@
  * to add or renew a node below it, so a node that was cut off during an upgrade cannot come back.
  */
 import { enableFeatures, migrateFeatures } from '../../../migrations/features/fleet/cluster/features.ts';
+import { migrateRoutes } from '../../../migrations/features/fleet/cluster/nats-only.ts';
 import { type Database, migrate, type Queryable } from '../../../runtime/postgres/index.ts';
 import type { NodeInfo } from './types.ts';
 
@@ -32,6 +33,7 @@ const MIGRATIONS = [
 export async function migrateFormat(database: Database): Promise<void> {
   await migrateFeatures(database);
   await migrate(database, 'format', MIGRATIONS);
+  await migrateRoutes(database);
 }
 
 export function isOutdated({ format }: Pick<NodeInfo, 'format'>): boolean {

@@ -16,9 +16,8 @@ import { socketRequest } from '../client/socket-request.ts';
 import { checkDatabase, enterRoster } from './admission.ts';
 import { openDatabase } from './client.ts';
 import { readRecord, recordPath, touchRecord, writeRecord } from './node-record.ts';
-import { NodeMailbox } from './mailbox.ts';
-import { serveSealed } from './sealed-requests.ts';
-import { Messenger } from './messenger.ts';
+import { Mailbox } from './mailbox.ts';
+import { Messenger, NatsMessenger } from './messenger.ts';
 import { initialNodeEntry, Node } from './node.ts';
 import type { ClusterEvent, ClusterOptions } from './options.ts';
 import { isLive, readRoster } from './roster.ts';
@@ -38,8 +37,10 @@ export interface JoinOptions extends ClusterOptions {
   /** The message fields that the fleet's contracts mark as `encrypted`, that is, to be encrypted at rest. */
   readonly encryptedFields?: readonly string[];
   readonly onEvent?: ((event: ClusterEvent) => void) | undefined;
-  /** Ends the wait of a standby. */
+  /** Ends the wait for a node of an earlier release. */
   readonly signal?: AbortSignal;
+  /** Called once PostgreSQL has answered. */
+  readonly onConnected?: (() => void) | undefined;
   /** Called if the node cannot continue and must be closed. */
   readonly onFailed?: (error: Error) => void;
 }
@@ -61,6 +62,7 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
         ? onEvent({ kind: 'cluster', change: 'notice', level: 'warn', node: name, detail })
         : node.report('warn', detail);
     const database = closeLater(await openDatabase(store, security, { onConnectionLimit: warn }));
+    options.onConnected?.();
     closeLater(await serveNodeSocket(home, options.fleet, () => node));
     await checkDatabase(database, warn);
     const fleet = await ensureFleetSettings(database, options.fleet, options);
@@ -82,7 +84,7 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
     // `spiffeId` is the identity in the node's certificate.
     const { seal, cipher, spiffeId } = admission;
     const messenger =
-      nats === undefined ? null : closeLater(await Messenger.connect(withNatsSecurity(nats, security), fleet, seal));
+      nats === undefined ? null : closeLater(await NatsMessenger.connect(withNatsSecurity(nats, security), fleet, seal));
     const answer = async (envelope: string): Promise<string> => node?.receive(envelope) ?? 'null';
     await messenger?.serve(session, answer);
     if (messenger?.problem != null) throw new SkeinError('unreachable', messenger.problem);
@@ -91,7 +93,7 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
     const heartbeatDatabase = closeLater(
       await openDatabase(store, security, { connections: 1, queryMs, onConnectionLimit: warn }),
     );
-    const mailbox = closeLater(new NodeMailbox(database, heartbeatDatabase));
+    const mail = closeLater(new Messenger(new Mailbox(database, heartbeatDatabase), seal));
     const parts = {
       name,
       session,
@@ -100,20 +102,20 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
       fleet,
       database,
       heartbeatDatabase,
-      messenger,
+      nats: messenger,
+      mail,
       cipher,
       spiffeId,
     };
     await enterRoster(database, fleet, initialNodeEntry(parts), previousRecord?.session ?? null, {
-      mayStandBy: options.standby !== false,
       signal: options.signal,
       onWait: (detail) => onEvent({ kind: 'cluster', change: 'notice', level: 'info', node: name, detail }),
-      onStandby(detail) {
+      onBlocked(detail) {
         if (options.onEvent === undefined) process.emitWarning(detail, 'SkeinWarning');
         onEvent({ kind: 'cluster', change: 'waiting', level: 'info', node: name, detail });
       },
     });
-    await serveSealed(mailbox, seal, session, answer);
+    await mail.serve(session, answer);
     node = new Node({ ...parts, onEvent, onFailed, disconnect }, await readRoster(database, fleet.name));
     writeRecord(home, {
       fleet: fleet.name,

@@ -1,184 +1,170 @@
 /**
- * Carries a client's requests to a node, and their answers back, through a table in PostgreSQL, for processes that share no NATS.
- * Like NATS it delivers at most once, and the caller repeats a request that gets no answer. Its reader deletes each row.
+ * Carries requests, answers and one-way messages through PostgreSQL, between processes that share no NATS. Like NATS it delivers
+ * at most once. A node is notified of its mail. A client polls, and so does a node behind a connection pooler.
+ *
+ * A node has three addresses: its session for requests, and the session with a suffix for answers and for one-way messages. A
+ * client has a random address without a suffix, which gets only answers.
  */
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { backoffMs } from '../../../core/structures/retry.ts';
-import { type Database, migrate } from '../../../runtime/postgres/index.ts';
+import type { Database } from '../../../runtime/postgres/index.ts';
+import { type Mail, MAIL_CHANNEL, MailTable, UNREAD_MS } from './mail-table.ts';
+import type { Carrier } from './messenger.ts';
 
-// Unlogged, because nothing in it has to survive a crash.
-const MIGRATIONS = [
-  `CREATE UNLOGGED TABLE skein.cluster_mail (
-    position bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, recipient text NOT NULL, sender text NOT NULL, id text NOT NULL,
-    body bytea NOT NULL, at timestamptz NOT NULL DEFAULT now());
-  CREATE INDEX ON skein.cluster_mail (recipient)`,
-];
-const CHANNEL = 'skein_mail';
-const ANSWER_POLL_MS_MIN = 2;
+const ANSWERS = '/answers';
+const POSTS = '/posts';
+const POLL_MS_MIN = 2;
 const ANSWER_POLL_MS_MAX = 50;
-/** A node polls only behind a connection pooler, where it gets no notifications. */
-const REQUEST_POLL_MS = 250;
-/** A client notifies again after this long, in case the node was reconnecting. */
-const NOTIFY_AGAIN_MS = 1000;
-/** Mail for a process that has ended is deleted after this long. */
-const UNREAD_MS = 30_000;
-const BATCH_BYTES = 8_000_000;
+const IDLE_POLL_MS = 250;
+/** A node resends a request after this long, which is longer than a partition takes to answer. A client asks another node. */
+const RESEND_MS = 3000;
+const BYTES_PER_MS = 2000; // assumed throughput, which extends the resend delay of a large request
+const FLUSH_MS = 500;
 
-interface Mail {
-  readonly recipient: string;
-  readonly sender: string;
-  readonly id: string;
-  readonly body: Uint8Array;
-}
+type Answer = (request: Uint8Array, id: string) => Promise<Uint8Array>;
 
-/** The node's end. */
-export class NodeMailbox {
-  readonly #database: Database;
-  readonly #listening: Database;
-  readonly #outgoing: OutgoingMail;
+export class Mailbox implements Carrier {
+  readonly #table: MailTable;
+  readonly #listening: Database | undefined;
+  readonly #waiting = new Map<string, (answer: Uint8Array | null) => void>();
+  readonly #requestsInProgress = new Set<string>();
+  #served: { readonly session: string; readonly answer: Answer } | null = null;
+  #onPost: ((message: Uint8Array, from: string) => void) | null = null;
+  #answerAddress: string = randomUUID();
   #timer: NodeJS.Timeout | undefined;
+  #emptyPolls = 0;
+  #isTaking = false;
+  /** Set by a notification, and whenever one may have been missed. */
+  #mayHaveMail = true;
+  #sweepAt = 0;
   #isClosed = false;
 
-  /** `listening` is a pool of one connection that is used regularly. */
-  constructor(database: Database, listening: Database) {
-    this.#database = database;
+  /** A node passes `listening`, a pool of one connection that is used regularly. */
+  constructor(database: Database, listening?: Database) {
+    this.#table = new MailTable(database);
     this.#listening = listening;
-    this.#outgoing = new OutgoingMail(database, false);
   }
 
-  async serve(session: string, answer: (request: Uint8Array, id: string) => Promise<Uint8Array>): Promise<void> {
-    await migrate(this.#database, 'mail', MIGRATIONS);
-    let isTaking = false;
-    let isNotified = false;
-    let sweepAt = performance.now();
+  async serve(session: string, answer: Answer): Promise<void> {
+    await this.#table.create();
+    this.#served = { session, answer };
+    this.#answerAddress = session + ANSWERS;
 
-    const take = async (): Promise<void> => {
-      isNotified = true;
-      if (isTaking) return;
-      isTaking = true;
-      while (isNotified && !this.#isClosed) {
-        isNotified = false;
-        for (const { sender, id, body } of await takeMail(this.#database, session).catch(() => [])) {
-          sweepAt = Math.min(sweepAt, performance.now() + 2 * UNREAD_MS);
-          answer(body, id)
-            .then((reply) => this.#outgoing.post({ recipient: sender, sender: session, id, body: reply }))
-            .catch(ignore);
-        }
-      }
-      isTaking = false;
+    const onNotified = (notified: string): void => {
+      if (notified !== session && notified !== '') return;
+      this.#mayHaveMail = true;
+      void this.#poll();
     };
-    const sweep = async (): Promise<void> => {
-      sweepAt = Infinity;
-      const [left] = await this.#database.query(
-        `WITH old AS (DELETE FROM skein.cluster_mail WHERE at < now() - interval '${UNREAD_MS} ms')
-         SELECT 1 FROM skein.cluster_mail LIMIT 1`,
-      );
-      if (left !== undefined) sweepAt = performance.now() + 2 * UNREAD_MS;
-    };
-
-    this.#listening.listen({ channel: CHANNEL, onNotified: () => void take(), onLost: ignore });
-    this.#timer = setInterval(() => {
-      if (!this.#listening.isListening) void take();
-      if (performance.now() >= sweepAt) sweep().catch(() => (sweepAt = performance.now() + UNREAD_MS));
-    }, REQUEST_POLL_MS).unref();
-  }
-
-  async close(): Promise<void> {
-    this.#isClosed = true;
-    clearInterval(this.#timer);
-  }
-}
-
-/** A client's end. It polls while it waits for answers. */
-export class ClientMailbox {
-  readonly #database: Database;
-  readonly #outgoing: OutgoingMail;
-  readonly #address = randomUUID();
-  readonly #waiting = new Map<string, (answer: Uint8Array | null) => void>();
-  #isPolling = false;
-  #emptyPolls = 0;
-
-  constructor(database: Database) {
-    this.#database = database;
-    this.#outgoing = new OutgoingMail(database, true);
+    this.#listening?.listen({ channel: MAIL_CHANNEL, onNotified, onLost: () => void (this.#mayHaveMail = true) });
+    this.#schedulePoll();
   }
 
   /** Returns the answer, or null once `signal` is aborted. */
   async request(session: string, id: string, body: Uint8Array, signal: AbortSignal): Promise<Uint8Array | null> {
-    if (signal.aborted) return null;
+    if (signal.aborted || this.#isClosed) return null;
     const { promise: answered, resolve } = Promise.withResolvers<Uint8Array | null>();
     const onAbort = (): void => resolve(null);
+    const send = (): Promise<void> => this.#send({ recipient: session, sender: this.#answerAddress, id, body }, session);
+    let resending: NodeJS.Timeout | undefined;
+
     this.#waiting.set(id, resolve);
     signal.addEventListener('abort', onAbort);
     try {
-      await this.#outgoing.post({ recipient: session, sender: this.#address, id, body });
-      this.#emptyPolls = 0;
-      if (!this.#isPolling) void this.#poll();
+      await send();
+      if (this.#served !== null) resending = setInterval(() => void send().catch(ignore), RESEND_MS + body.length / BYTES_PER_MS);
       return await answered;
     } finally {
+      clearInterval(resending);
       this.#waiting.delete(id);
       signal.removeEventListener('abort', onAbort);
     }
   }
 
+  receive(_session: string, onMessage: (message: Uint8Array, from: string) => void): void {
+    this.#onPost = onMessage;
+  }
+
+  post(session: string, from: string, body: Uint8Array): void {
+    this.#send({ recipient: session + POSTS, sender: from, id: '', body }, session).catch(ignore);
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    clearTimeout(this.#timer);
+    for (const end of this.#waiting.values()) end(null);
+    await Promise.race([this.#table.flush().catch(ignore), sleep(FLUSH_MS, undefined, { ref: false })]);
+  }
+
+  /** More mail is likely to follow, so polling speeds up again. */
+  async #send(mail: Mail, notified: string | null): Promise<void> {
+    this.#sweepAt = Math.min(this.#sweepAt, performance.now() + 2 * UNREAD_MS);
+    await this.#table.insert(mail, notified);
+    if (this.#emptyPolls === 0 && this.#timer !== undefined) return;
+    this.#emptyPolls = 0;
+    this.#schedulePoll();
+  }
+
+  get #isNotified(): boolean {
+    return this.#listening?.isListening === true;
+  }
+
+  #schedulePoll(): void {
+    clearTimeout(this.#timer);
+    this.#timer = undefined;
+    const isWaiting = this.#waiting.size > 0;
+    if (this.#isClosed || this.#isTaking || (this.#served === null && !isWaiting)) return;
+
+    const pollMs = backoffMs(this.#emptyPolls, POLL_MS_MIN, isWaiting ? ANSWER_POLL_MS_MAX : IDLE_POLL_MS);
+    this.#timer = setTimeout(() => void this.#poll(), this.#isNotified ? IDLE_POLL_MS : pollMs).unref();
+  }
+
   async #poll(): Promise<void> {
-    this.#isPolling = true;
-    for (let notifiedAt = performance.now(); this.#waiting.size > 0;) {
-      await sleep(backoffMs(this.#emptyPolls++, ANSWER_POLL_MS_MIN, ANSWER_POLL_MS_MAX));
-      for (const { id, body } of await takeMail(this.#database, this.#address).catch(() => [])) {
-        this.#waiting.get(id)?.(body);
-        this.#waiting.delete(id);
+    if (this.#isTaking || this.#isClosed) return;
+    this.#isTaking = true;
+    if (!this.#isNotified) this.#mayHaveMail = true;
+    const session = this.#served?.session;
+    const addresses = session === undefined ? [this.#answerAddress] : [session, this.#answerAddress, session + POSTS];
+
+    try {
+      while (this.#mayHaveMail) {
+        // What arrives before the connection listens again causes no notification.
+        const wasNotified = this.#isNotified;
+        this.#mayHaveMail = !wasNotified;
+        const taken = await this.#table.take(addresses);
+        this.#emptyPolls = taken.length === 0 ? this.#emptyPolls + 1 : 0;
+        for (const mail of taken) this.#deliver(mail);
+        if (!wasNotified) break;
       }
-      if (performance.now() - notifiedAt < NOTIFY_AGAIN_MS) continue;
-      notifiedAt = performance.now();
-      await this.#database.query(`NOTIFY ${CHANNEL}`).catch(ignore);
+    } catch {
+      this.#mayHaveMail = true;
+      this.#emptyPolls += 1;
     }
-    this.#isPolling = false;
-  }
-}
 
-/** Inserts one batch at a time, which keeps the order. */
-class OutgoingMail {
-  readonly #database: Database;
-  readonly #notifies: boolean;
-  #open: { readonly mail: Mail[]; bytes: number; readonly inserted: Promise<void> } | null = null;
-  #last: Promise<void> = Promise.resolve();
-
-  constructor(database: Database, notifies: boolean) {
-    this.#database = database;
-    this.#notifies = notifies;
+    this.#isTaking = false;
+    this.#schedulePoll();
+    if (session !== undefined && performance.now() >= this.#sweepAt) await this.#sweep();
   }
 
-  post(mail: Mail): Promise<void> {
-    if (this.#open === null || this.#open.bytes >= BATCH_BYTES) {
-      const batch: Mail[] = [];
-      const insert = (): Promise<void> => this.#insert(batch);
-      this.#last = this.#last.then(insert, insert);
-      this.#open = { mail: batch, bytes: 0, inserted: this.#last };
-    }
-    this.#open.mail.push(mail);
-    this.#open.bytes += mail.body.length;
-    return this.#open.inserted;
+  #deliver({ recipient, sender, id, body }: Mail): void {
+    if (recipient === this.#answerAddress) return this.#waiting.get(id)?.(body);
+    if (recipient.endsWith(POSTS)) return this.#onPost?.(body, sender);
+    if (this.#requestsInProgress.has(id)) return;
+
+    const notified = sender.endsWith(ANSWERS) ? sender.slice(0, -ANSWERS.length) : null;
+    this.#requestsInProgress.add(id);
+    void this.#served!
+      .answer(body, id)
+      .then((reply) => this.#send({ recipient: sender, sender: recipient, id, body: reply }, notified))
+      .catch(ignore)
+      .finally(() => this.#requestsInProgress.delete(id));
   }
 
-  async #insert(batch: readonly Mail[]): Promise<void> {
-    if (this.#open?.mail === batch) this.#open = null;
-    const columns = (['recipient', 'sender', 'id', 'body'] as const).map((name) => batch.map((mail) => mail[name]));
-    await this.#database.query(
-      `WITH posted AS (
-         INSERT INTO skein.cluster_mail (recipient, sender, id, body)
-         SELECT * FROM unnest($1::text[], $2::text[], $3::text[], $4::bytea[]))
-       SELECT pg_notify('${CHANNEL}', '') WHERE $5`,
-      [...columns, this.#notifies],
-    );
+  async #sweep(): Promise<void> {
+    this.#sweepAt = Infinity;
+    const isMailLeft = await this.#table.sweep().catch(() => true);
+    if (isMailLeft) this.#sweepAt = Math.min(this.#sweepAt, performance.now() + 2 * UNREAD_MS);
   }
-}
-
-function takeMail(database: Database, recipient: string): Promise<Mail[]> {
-  const query =
-    'WITH taken AS (DELETE FROM skein.cluster_mail WHERE recipient = $1 RETURNING *) SELECT * FROM taken ORDER BY position';
-  return database.query<Mail>(query, [recipient]);
 }
 
 function ignore(): void {}

@@ -14,7 +14,7 @@ import { Asker, type EnvelopeTransport, type Envelope, MESSAGE_BYTES_MAX } from 
 import { FORMAT } from './format.ts';
 import { Heartbeat } from './heartbeat.ts';
 import { PartitionHolder } from './partition-holder.ts';
-import type { Messenger } from './messenger.ts';
+import type { Messenger, NatsMessenger } from './messenger.ts';
 import type { ClusterEvent, Labels } from './options.ts';
 import { RollbackWatch } from './rollback-watch.ts';
 import { isLive, type NodeEntry, removeNode, type Roster } from './roster.ts';
@@ -32,7 +32,9 @@ export interface NodeParts {
   readonly fleet: FleetSettings;
   readonly database: Database;
   readonly heartbeatDatabase: Database;
-  readonly messenger: Messenger | null;
+  readonly nats: NatsMessenger | null;
+  /** Goes through PostgreSQL. Two nodes use it unless both have NATS. */
+  readonly mail: Messenger;
   readonly cipher: StoreCipher | null;
   readonly spiffeId: string | null;
   readonly onEvent: (event: ClusterEvent) => void;
@@ -68,7 +70,7 @@ export class Node implements ClusterNode {
 
   /** The node must already be in the roster. */
   constructor(parts: NodeParts, roster: Roster) {
-    const { name, session, fleet, database, messenger } = parts;
+    const { name, session, fleet, database, nats } = parts;
     this.name = name;
     this.session = session;
     this.home = parts.home;
@@ -79,10 +81,10 @@ export class Node implements ClusterNode {
     const transport: EnvelopeTransport = async (node, envelope, signal) => {
       if (node.session === session) return this.receive(envelope);
       // The server can change between two attempts to send one envelope.
-      return messenger?.send(node, `{"server":"${database.server}",${envelope.slice(1)}`, signal) ?? null;
+      return this.#messengerFor(node).send(node, `{"server":"${database.server}",${envelope.slice(1)}`, signal);
     };
     this.watch = new RollbackWatch(this);
-    this.#asker = new Asker(database, fleet, roster, transport, () => messenger?.problem ?? null);
+    this.#asker = new Asker(database, fleet, roster, transport, () => nats?.problem ?? null);
     this.#holder = new PartitionHolder({
       database,
       fleet,
@@ -200,12 +202,15 @@ export class Node implements ClusterNode {
 
   /** Sends JSON to another node's `receivePosts`: at most once, in order, and without waiting. */
   post(session: string, message: unknown): void {
-    this.#parts.messenger?.post(session, this.session, JSON.stringify(message));
+    const node = this.view.nodes.find((one) => one.session === session);
+    if (node !== undefined) this.#messengerFor(node).post(session, this.session, JSON.stringify(message));
   }
 
   /** Subscribes to the messages that other nodes send with `post`. `from` is the sender's session. */
   receivePosts(onPost: (message: unknown, from: string) => void): void {
-    this.#parts.messenger?.receive(this.session, (text, from) => onPost(JSON.parse(text), from));
+    for (const messenger of [this.#parts.nats, this.#parts.mail]) {
+      messenger?.receive(this.session, (text, from) => onPost(JSON.parse(text), from));
+    }
   }
 
   onRenewed(listener: (view: ClusterView) => void): () => void {
@@ -248,6 +253,7 @@ export class Node implements ClusterNode {
 
   metrics(): ReturnType<NonNullable<NodeMonitor['metrics']>> {
     const { nodes, owners, skewMs } = this.#asker.roster;
+    const { nats } = this.#parts;
     const own = {
       nodes: nodes.filter(isLive).length,
       partitions_held: this.#holder.open.length,
@@ -255,7 +261,7 @@ export class Node implements ClusterNode {
       partitions_acquired_total: this.#counts.acquired,
       lease_held: Number(this.hasLease),
       leases_lost_total: this.#counts['lease-lost'],
-      nats_connected: Number(this.#parts.messenger?.downMs === null),
+      ...(nats !== null && { nats_connected: Number(nats.downMs === null) }),
       clock_skew_ms: skewMs,
     };
     return [
@@ -293,6 +299,7 @@ export class Node implements ClusterNode {
       await this.drain(null);
       await this.#announcing;
       await this.#heartbeat.stop();
+      await this.#parts.mail.close(); // its last answers need the database
       // If removing the row fails, the lease expires by itself.
       await removeNode(this.#parts.heartbeatDatabase, this.fleet.name, this.session).catch(() => {});
       this.#asker.close();
@@ -330,8 +337,13 @@ export class Node implements ClusterNode {
     }
   }
 
+  #messengerFor(node: NodeInfo): Messenger {
+    const { nats, mail } = this.#parts;
+    return nats === null || node.nats === 'none' ? mail : nats;
+  }
+
   #problems(): string[] {
-    return [this.#parts.messenger?.problem ?? null, clockProblem(this.#asker.roster)].filter((one) => one !== null);
+    return [this.#parts.nats?.problem ?? null, clockProblem(this.#asker.roster)].filter((one) => one !== null);
   }
 
   #otherLiveNodes(): NodeInfo[] {
@@ -344,9 +356,9 @@ export class Node implements ClusterNode {
  * reason for each of the others.
  */
 export function initialNodeEntry(
-  parts: Pick<NodeParts, 'name' | 'session' | 'home' | 'labels' | 'fleet' | 'messenger' | 'spiffeId'>,
+  parts: Pick<NodeParts, 'name' | 'session' | 'home' | 'labels' | 'fleet' | 'nats' | 'spiffeId'>,
 ): NodeEntry {
-  const { name, session, home, labels, fleet, messenger, spiffeId } = parts;
+  const { name, session, home, labels, fleet, nats: messenger, spiffeId } = parts;
   const identity = spiffeId === null ? {} : { spiffeId };
   const nats = messenger === null ? 'none' : (messenger.downMs ?? 0) >= fleet.leaseMs / 2 ? 'down' : 'up';
   return {

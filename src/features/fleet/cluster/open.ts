@@ -124,7 +124,7 @@ interface ClientServices extends Pick<StartedFleet, 'answerToken' | 'directory'>
 
 /** Joins the cluster with the labels of the fleet's agents. */
 async function joinWithAgents(
-  { definition, report }: BackendContext,
+  { definition, report, onConnected }: BackendContext,
   openOptions: NodeContext['openOptions'],
   onFailed: (error: Error) => void,
 ): Promise<Node> {
@@ -138,6 +138,7 @@ async function joinWithAgents(
     fleet: name,
     encryptedFields: encryptedFields(definition),
     onEvent: report,
+    onConnected,
     onFailed,
   });
 }

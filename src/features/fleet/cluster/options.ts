@@ -19,15 +19,10 @@ export interface ClusterOptions {
    * its place to keep the region's data in `store`.
    */
   readonly regionStores?: Readonly<Record<string, string>>;
-  /** The NATS servers over which nodes reach each other. A single node needs none. */
+  /** The NATS servers over which nodes reach each other, for lower latency. Default: they do so through the database. */
   readonly nats?: string | NatsPlace;
   /** The node's name, unique in the fleet. Default: the name that it last had in this `home`, else the machine's name with a suffix. */
   readonly node?: string;
-  /**
-   * Without `nats`, only one node is active. While another is, `open` waits and then takes over. With `false` it rejects with the
-   * code `nats-required` instead. Default: true.
-   */
-  readonly standby?: boolean;
   /** The node's labels, which decide the partitions that it may hold. */
   readonly labels?: Labels;
   /**
@@ -92,7 +87,6 @@ export const CLUSTER_RULES: OptionRules<ClusterOptions> = {
       !Array.isArray(value) &&
       Object.entries(value).every((pair) => pair.every((one) => typeof one === 'string' && LABEL_PATTERN.test(one))),
   ),
-  standby: is.boolean,
   leaseMs: is.integer(500, 600_000),
   partitions: is.integer(1, 256),
   security: is.object,

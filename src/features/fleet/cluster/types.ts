@@ -123,7 +123,7 @@ export interface ClusterNode extends Omit<ClusterLink, 'close'> {
   hold(hosts: readonly LeasedHost[]): Promise<void>;
   /** Calls `listener` after each renewal of the lease. Returns the function that stops it. */
   onRenewed(listener: (view: ClusterView) => void): () => void;
-  /** Whether this node has the host open, so that `ask` reaches it without NATS. */
+  /** Whether this node has the host open, so that `ask` reaches it in this process. */
   holds(host: string): boolean;
   /** Adds to `/readyz` and `/metrics`. */
   monitor(source: NodeMonitor): void;

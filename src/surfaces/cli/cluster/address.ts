@@ -77,7 +77,6 @@ export function nodeOptions(flags: Parsed, surface: Surface): Outcome<ClusterOpt
     ...(node === null ? {} : { node }),
     ...(seconds === null ? {} : { leaseMs: Math.round(seconds * 1000) }),
     ...(partitions === null ? {} : { partitions }),
-    ...(flags.on('no-standby') && { standby: false }),
   };
   return { ok: true, value };
 }

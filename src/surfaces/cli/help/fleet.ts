@@ -94,7 +94,6 @@ export const SERVICE: Flags = {
     help: 'Time for which a silent node keeps its partitions',
     default: '10',
   },
-  'no-standby': { type: 'boolean', help: 'Without NATS: fail if another node is up, instead of waiting to take over' },
   partitions: {
     type: 'string',
     value: 'N',
@@ -112,7 +111,7 @@ export const FLEET: Commands = {
     summary: 'Run a fleet of durable agents',
     description: [
       'Loads a TypeScript or JavaScript file (default: `fleet.ts`) whose default export is a `fleet()`, and runs it until it is stopped. SIGINT or SIGTERM lets running handlers finish; a second signal stops immediately. Unfinished messages resume at the next start.',
-      'With `--store` the process is a node of a cluster: run the same command on every machine. Several nodes also need `--nats`.',
+      'With `--store` the process is a node of a cluster: run the same command on every machine.',
       'Prints one line per event, as JSON lines when piped.',
     ],
     flags: {
@@ -129,7 +128,7 @@ export const FLEET: Commands = {
     examples: [
       ['skein up fleet.ts --watch', 'Run a fleet and reload it on every save'],
       ['skein up fleet.ts --listen 9090', 'Serve the HTTP API, the console, health endpoints and metrics'],
-      ['skein up fleet.ts --store postgres://db/skein --nats nats://bus', 'Run one node of a cluster'],
+      ['skein up fleet.ts --store postgres://db/skein', 'Run one node of a cluster'],
     ],
     guide: 'guides/fleets.md',
     load: async () => (await import('../fleet/commands/up.ts')).upCommand,

@@ -1,5 +1,5 @@
 /**
- * Encrypts and authenticates ("seals") the messages of a cluster on NATS, under a key that members read from PostgreSQL. It also
+ * Encrypts and authenticates ("seals") the messages of a cluster, under a key that members read from PostgreSQL. It also
  * rejects replays, so each message can be opened only once. If a request is rejected as a replay or after a key change, the
  * sender retries it as a new message.
  *
