@@ -155,7 +155,9 @@ export class TestCluster {
 
   /** Waits until every host is where it will stay, with `count` live nodes if that is given. Returns the owners. */
   async balanced(count) {
-    const link = await (this.#link ??= this.link());
+    const link = await (this.#link ??= this.link({
+      store: `${this.store}${this.store.includes('?') ? '&' : '?'}application_name=test`,
+    }));
     return until(async () => {
       const [nodes, owners] = await Promise.all([link.nodes(), link.owners()]).catch(() => [[], []]);
       const live = nodes.filter(({ state }) => state !== 'dead');
