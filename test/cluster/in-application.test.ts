@@ -94,7 +94,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a fleet inside an applic
     it.each([
       ['throws', () => Promise.reject(new NonRetryableError('sold out')), 'sold out'],
       ['returns what cannot be stored', () => () => {}, 'the result of the transaction'],
-      ['ends the transaction', (client) => client.query('ROLLBACK').then(() => 1), 'ended the transaction itself'],
+      ['ends the transaction', (client) => client.query('ROLLBACK').then(() => 1), 'must not end the transaction itself'],
     ])('changes nothing if its function %s', async (__, finish, error) => {
       const { app, count, rows } = await open(({ pool, take }, ctx) =>
         ctx.transaction(pool, 'take', (client) => take(client).then(() => finish(client))),

@@ -232,7 +232,8 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
   readonly step: <T>(name: string, run: (step: Step) => T | PromiseLike<T>, options?: StepOptions) => Promise<StepResult<T>>;
   /**
    * A step that commits exactly once with the application's tables. `run` gets a client of the pool inside a transaction, which
-   * also stores the step's result. If `run` throws, the transaction is rolled back.
+   * also stores the step's result. If `run` throws, the transaction is rolled back. After a serialization failure or a deadlock,
+   * `run` is called again within the same attempt. A nested transaction becomes a savepoint.
    *
    * @example
    * await ctx.transaction(pool, 'reserve', async (client) => {

@@ -375,6 +375,7 @@ class HandlerRun implements SuspendedRun {
           run,
           message,
           runtime,
+          isAtMostOnce: this.#plan.kind === 'once',
           owner: flow?.transactionOwner,
           handlerKey: this.#idempotencyKey,
           noteDatabase: async (database) => flow === undefined || this.#execution.send({ do: 'uses-database', database }),

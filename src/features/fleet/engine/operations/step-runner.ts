@@ -70,6 +70,8 @@ export interface StepScope extends SpendingStep {
   readonly name: string;
   readonly step: Step;
   readonly output: StepOutput;
+  /** The time limit of the attempt. */
+  readonly limitMs: number;
   /** How many deterministic random values the step has drawn. */
   draws: number;
   readonly spending: RunSpending;
@@ -496,6 +498,7 @@ export class StepRunner {
     const { agent } = this.#options;
     // An agent's explicit limit covers its steps.
     const timeoutMs = ownLimit ?? (agent.hasDefaultTimeout === true ? TIMEOUT_MS : undefined);
+    const limitMs = timeoutMs ?? agent.timeoutMs;
     let timeout: AbortController | undefined;
     let signal: AbortSignal | undefined;
     const step: Step = withSignal({ idempotencyKey, attempt }, () => {
@@ -517,12 +520,11 @@ export class StepRunner {
             })
         : run;
     const scoped = (): unknown => {
-      const scope = { runner: this, name, step, output, budget, draws: 0, spending: this.#options.spending };
+      const scope = { runner: this, name, step, output, limitMs, budget, draws: 0, spending: this.#options.spending };
       scopes.push(scope);
       return stepScopes.run(scope, runReserved, step);
     };
     const restore = timeoutMs === undefined ? undefined : environment.extend(timeoutMs);
-    const limitMs = timeoutMs ?? agent.timeoutMs;
     const deadline = environment.now() + limitMs;
     const result = environment.retryOnStorageFailure(
       () => (trace === null ? scoped() : trace.step(name, scoped)),

@@ -6,27 +6,27 @@
  * reach the database yet.
  */
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
-import type { EventEmitter } from 'node:events';
-import {
-  canonicalJson,
-  checkArgument,
-  getField,
-  InvalidOptionError,
-  is,
-  type Json,
-  sha256Hex,
-} from '../../../../core/kernel/index.ts';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { canonicalJson, checkArgument, getField, is, type Json, sha256Hex } from '../../../../core/kernel/index.ts';
 import { userHash } from '../../../../core/protocol/user-key.ts';
+import { backoffMs } from '../../../../core/structures/retry.ts';
 import type { FlowMessage } from '../core/index.ts';
 import type { AgentRuntime, Step } from '../definition/context.ts';
 import { asFinal, asOutage, NonRetryableError } from '../failures.ts';
+import { currentScope } from '../operations/step-runner.ts';
 import { decodeValue, encodeResult } from '../storage/values.ts';
-import { type TransactionOwner, TransactionTable } from './transaction-table.ts';
+import { endedItself } from './nested-transactions.ts';
+import { OpenTransaction } from './open-transaction.ts';
+import { isConflict } from './step-client.ts';
+import { StepDeadline } from './step-deadline.ts';
+import { type Lookup, type TransactionOwner, TransactionTable } from './transaction-table.ts';
 import type { PostgresClient, PostgresPool } from './types.ts';
 
 const CIPHER = 'aes-256-gcm';
 const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
+const CONFLICT_PAUSE_MS = 10; // doubles while the conflicts last
+const CONFLICT_PAUSE_MS_MAX = 500;
 const NO_OWNER: TransactionOwner = { fleet: '', maxAgeMs: undefined, readErasures: async () => [] };
 
 const aPool = is.rule('a Pool of the package pg', (value) => {
@@ -34,13 +34,13 @@ const aPool = is.rule('a Pool of the package pg', (value) => {
   return typeof connect === 'function' && typeof query === 'function' && processID === undefined;
 });
 
-type PooledClient = PostgresClient & Partial<Pick<EventEmitter, 'on' | 'off'>> & { release(isBroken: boolean): void };
-
 interface TransactionOptions<C extends PostgresClient, T> {
   readonly pool: PostgresPool<C>;
   readonly run: (client: C, step: Step) => T | PromiseLike<T>;
   readonly message: FlowMessage;
   readonly runtime: AgentRuntime;
+  /** Whether the agent has `atMostOnce`, so that the function must not run again after a conflict. */
+  readonly isAtMostOnce: boolean;
   /** Undefined in a run without a host. */
   readonly owner: TransactionOwner | undefined;
   /** The idempotency key of the whole handler. */
@@ -70,33 +70,36 @@ export function transactionStep<C extends PostgresClient, T>(options: Transactio
     async run(step) {
       key = sha256Hex(`${owner.fleet} ${step.idempotencyKey}`);
       const secret = Buffer.from(sha256Hex(`${step.idempotencyKey} ${canonicalJson(message.data)}`), 'hex');
-      const database = await table.open().catch(throwLookupFailure);
-      const [earlier, isNoted] = await Promise.all([
-        table.find(key).catch(throwLookupFailure),
-        user === null || options.noteDatabase(database),
-      ]);
-      if (!isNoted) throw new Error("the transaction did not start, because the fleet's store is unavailable");
-      if (earlier !== undefined) return readResult(earlier.result, secret) as T;
-
-      const commit = async (client: C): Promise<T> => {
-        await table.begin(client);
-        const value = await run(client, step);
+      const deadline = new StepDeadline(currentScope()!.limitMs, step.signal);
+      const find = (): Promise<Lookup> => deadline.waitFor(table.find(key).catch(throwLookupFailure));
+      const record = async (client: C, value: T, role: string): Promise<void> => {
         const row = { key, handler, user, sentAt: message.time, result: sealResult(value, secret) };
-        if (await table.insert(client, row)) return value;
-        throw asFinal(
-          new InvalidOptionError(
-            'the function of ctx.transaction has ended the transaction itself: remove its COMMIT, ROLLBACK or nested transaction',
-          ),
-        );
+        if (!(await table.insert(client, row, role))) throw endedItself();
       };
-      try {
-        return await withClient(pool, step.signal, commit);
-      } catch (error) {
-        // Another attempt may have committed meanwhile, or this one without hearing of it.
-        const committed = await table.find(key).catch(() => undefined);
-        if (committed === undefined) throw error;
-        return readResult(committed.result, secret) as T;
+
+      const database = await deadline.waitFor(table.open().catch(throwLookupFailure));
+      const [first, isNoted] = await Promise.all([find(), user === null || options.noteDatabase(database)]);
+      if (!isNoted) throw new Error("the transaction did not start, because the fleet's store is unavailable");
+
+      let lookup = first;
+      for (let conflicts = 0; lookup.committed === undefined; conflicts++) {
+        const transaction = await OpenTransaction.begin(pool, deadline, lookup.limits);
+        try {
+          return await transaction.commit((client) => run(client, step), record);
+        } catch (error) {
+          if (isConflict(error) && !options.isAtMostOnce) {
+            await pauseAfterConflict(error, conflicts, deadline);
+            lookup = await find();
+            continue;
+          }
+
+          // Another attempt may have committed meanwhile, or this one without hearing of it.
+          if (!transaction.hasSentCommit && !deadline.mayWait) throw error;
+          lookup = await (transaction.hasSentCommit ? table.find(key) : find()).catch(() => lookup);
+          if (lookup.committed === undefined) throw error;
+        }
       }
+      return readResult(lookup.committed.result, secret) as T;
     },
     follow: (stored) =>
       void stored.then(
@@ -106,49 +109,20 @@ export function transactionStep<C extends PostgresClient, T>(options: Transactio
   };
 }
 
-/** `pool.query` connects too. A statement that the server has refused has the severity `ERROR`, and a failure to connect has not. */
+/**
+ * `pool.query` connects too. A statement that the server has refused has the severity `ERROR`, and a failure to connect has not,
+ * unless a pooler reports it, as a connection exception (class 08).
+ */
 function throwLookupFailure(error: unknown): never {
-  throw getField(error, 'severity') === 'ERROR' ? error : asOutage(error);
+  const isRefused = getField(error, 'severity') === 'ERROR' && !String(getField(error, 'code')).startsWith('08');
+  throw isRefused ? error : asOutage(error);
 }
 
-/** Commits what `work` has begun. An abort closes the connection, so that the locks of a hanging function are released. */
-async function withClient<C extends PostgresClient, T>(
-  pool: PostgresPool<C>,
-  signal: AbortSignal,
-  work: (client: C) => Promise<T>,
-): Promise<T> {
-  let client: C & PooledClient;
-  try {
-    client = (await pool.connect()) as C & PooledClient;
-  } catch (error) {
-    throw asOutage(error);
-  }
-
-  let isReleased = false;
-  const release = (isBroken: boolean): void => {
-    if (isReleased) return;
-    isReleased = true;
-    if (!isBroken) client.off?.('error', ignore);
-    client.release(isBroken);
-  };
-  const onAbort = (): void => release(true);
-  client.on?.('error', ignore); // the next query fails with it
-  signal.addEventListener('abort', onAbort);
-
-  try {
-    signal.throwIfAborted();
-    const value = await work(client);
-    signal.throwIfAborted();
-    signal.removeEventListener('abort', onAbort);
-    await client.query('COMMIT');
-    return value;
-  } catch (error) {
-    await client.query('ROLLBACK').catch(() => release(true));
-    throw error;
-  } finally {
-    signal.removeEventListener('abort', onAbort);
-    release(false);
-  }
+/** A conflict is no failure of the step. Only when conflicts have filled a whole attempt do they count, as an outage. */
+async function pauseAfterConflict(conflict: unknown, earlier: number, deadline: StepDeadline): Promise<void> {
+  const pauseMs = Math.random() * backoffMs(earlier, CONFLICT_PAUSE_MS, CONFLICT_PAUSE_MS_MAX);
+  if (pauseMs + 1 >= deadline.waitMs) throw asOutage(conflict);
+  await deadline.waitFor(sleep(pauseMs));
 }
 
 function sealResult(value: unknown, secret: Buffer): Buffer | null {
@@ -174,5 +148,3 @@ function readResult(sealed: Buffer | null, secret: Buffer): unknown {
     throw new NonRetryableError('this transaction has already committed, for a message with other data', { cause });
   }
 }
-
-function ignore(): void {}

@@ -23,6 +23,11 @@ const CREATE = `DO $$ BEGIN
 END $$`;
 const IDENTIFY = `SELECT format('%s (%s)', current_database(), obj_description(found, 'pg_class')) AS name
   FROM to_regclass('skein_steps.transactions') AS found WHERE found IS NOT NULL`;
+// Only on Linux can every version that has the setting check a connection.
+const LIMITS = `extract(epoch FROM current_setting('lock_timeout')::interval) AS lock,
+  extract(epoch FROM current_setting('statement_timeout')::interval) AS statement,
+  extract(epoch FROM current_setting('idle_in_transaction_session_timeout')::interval) AS idle,
+  current_setting('client_connection_check_interval', true) = '0' AND version() LIKE '%linux%' AS can_check`;
 const MARK_MS = 1000;
 const PRUNE_MS_MAX = 60_000;
 
@@ -32,6 +37,21 @@ export interface TransactionOwner {
   readonly maxAgeMs: number | undefined;
   /** The hashes of the erased users, with the time of each request. */
   readonly readErasures: () => Promise<readonly { readonly user: string; readonly at: number }[]>;
+}
+
+/** The limits that the pool's connections have anyway, or `Infinity`. */
+export interface ServerLimits {
+  readonly lockMs: number;
+  readonly statementMs: number;
+  readonly idleMs: number;
+  /** Whether `client_connection_check_interval` is available and not set. */
+  readonly canCheckConnection: boolean;
+}
+
+export interface Lookup {
+  /** The step's row, or undefined if it has not committed. */
+  readonly committed: { readonly result: Buffer | null } | undefined;
+  readonly limits: ServerLimits;
 }
 
 /** `key`, `handler` and `user` are hashes. `sentAt` is the time of the step's message. */
@@ -60,14 +80,14 @@ export async function eraseTransactions(
   const erase = async (client: PostgresClient): Promise<void> => {
     const database = await identifyDatabase(client);
     if (database === undefined) return;
-    await client.query('DELETE FROM skein_steps.transactions WHERE fleet = $1 AND user_hash = $2', [fleet, userHash]);
+    await client.query(`DELETE FROM skein_steps.transactions WHERE fleet = ${quote(fleet)} AND user_hash = ${quote(userHash)}`);
     databases.push(database);
   };
 
   const used = [...tables.values()].flatMap((byPool) => [...byPool]).filter(([, table]) => table.owner.fleet === fleet);
   for (const [pool, table] of new Map(used)) {
     if ('ending' in pool && pool.ending === true) continue;
-    await erase(pool).catch((error: unknown) => {
+    await erase(readCommitted(pool)).catch((error: unknown) => {
       table.reopen();
       failures.push(`their rows in skein_steps.transactions were not deleted: ${errorMessage(error)}`);
     });
@@ -78,7 +98,7 @@ export async function eraseTransactions(
 
 export class TransactionTable {
   readonly owner: TransactionOwner;
-  readonly #pool: PostgresPool;
+  readonly #pool: PostgresClient;
   /** The steps and handlers whose rows are yet to be marked as stored. */
   readonly #stored = new Set<string>();
   readonly #timer: NodeJS.Timeout;
@@ -87,7 +107,7 @@ export class TransactionTable {
   #prunedAt = Number.NEGATIVE_INFINITY;
 
   private constructor(pool: PostgresPool, owner: TransactionOwner) {
-    this.#pool = pool;
+    this.#pool = readCommitted(pool);
     this.owner = owner;
     this.#timer = inEmptyContext(() => setInterval(() => void this.#maintain(), MARK_MS).unref());
   }
@@ -118,24 +138,37 @@ export class TransactionTable {
     this.#opened = null;
   }
 
-  /** Returns the step's row, or undefined if it has not committed. */
-  async find(key: string): Promise<{ readonly result: Buffer | null } | undefined> {
-    const { rows } = await this.#pool.query('SELECT result FROM skein_steps.transactions WHERE key = $1', [key]);
-    return rows[0] as { readonly result: Buffer | null } | undefined;
-  }
-
-  async begin(client: PostgresClient): Promise<void> {
-    await client.query("BEGIN; SET LOCAL skein.step = 'open'");
-  }
-
-  /** Returns false if the transaction of `begin` has ended meanwhile. Rejects if another attempt has committed. */
-  async insert(client: PostgresClient, { key, handler, user, sentAt, result }: TransactionRow): Promise<boolean> {
-    const { rows } = await client.query(
-      `INSERT INTO skein_steps.transactions SELECT $1, $2, $3, $4, $5, $6
-       WHERE current_setting('skein.step', true) = 'open' RETURNING 1`,
-      [key, this.owner.fleet, handler, user, sentAt, result],
+  async find(key: string): Promise<Lookup> {
+    const { rows } = await this.#pool.query(
+      `SELECT key, result, ${LIMITS} FROM (SELECT) AS one LEFT JOIN skein_steps.transactions ON key = ${quote(key)}`,
     );
-    return rows.length > 0;
+    const row = rows[0] as Record<'key' | 'lock' | 'statement' | 'idle' | 'can_check', unknown> & { result: Buffer | null };
+    const toMs = (seconds: unknown): number => Math.round(Number(seconds) * 1000) || Infinity;
+    return {
+      committed: row.key === null ? undefined : { result: row.result },
+      limits: {
+        lockMs: toMs(row.lock),
+        statementMs: toMs(row.statement),
+        idleMs: toMs(row.idle),
+        canCheckConnection: row.can_check === true,
+      },
+    };
+  }
+
+  /**
+   * Inserts the row as `role`. The function's role applies again for the deferred triggers, and ends with the transaction.
+   * Returns false if the step's transaction has ended meanwhile. Rejects if another attempt has committed.
+   */
+  async insert(client: PostgresClient, { key, handler, user, sentAt, result }: TransactionRow, role: string): Promise<boolean> {
+    const values = [key, this.owner.fleet, handler, user, String(sentAt), result && `\\x${result.toString('hex')}`];
+    const isOpen = "current_setting('skein.step', true) = 'open'";
+    const answer = await client.query(
+      `SELECT set_config('skein.role', current_setting('role'), true);
+       SELECT set_config('role', ${quote(role)}, false);
+       INSERT INTO skein_steps.transactions SELECT ${values.map(quote).join(', ')} WHERE ${isOpen};
+       SELECT set_config('role', current_setting('skein.role'), true) WHERE ${isOpen}`,
+    );
+    return lastRows(answer).length > 0;
   }
 
   noteStored(key: string): void {
@@ -155,10 +188,11 @@ export class TransactionTable {
 
     const erasures = await this.owner.readErasures();
     if (erasures.length === 0) return database;
+    const hashes = quoteArray(erasures.map(({ user }) => user));
+    const times = quoteArray(erasures.map(({ at }) => String(at)));
     await this.#pool.query(
-      `DELETE FROM skein_steps.transactions USING unnest($2::text[], $3::float8[]) AS erasure (hash, at)
-       WHERE fleet = $1 AND user_hash = hash AND sent_ms <= at`,
-      [this.owner.fleet, erasures.map(({ user }) => user), erasures.map(({ at }) => at)],
+      `DELETE FROM skein_steps.transactions USING unnest(${hashes}, ${times}::float8[]) AS erasure (hash, at)
+       WHERE fleet = ${quote(this.owner.fleet)} AND user_hash = hash AND sent_ms <= at`,
     );
     return database;
   }
@@ -174,10 +208,10 @@ export class TransactionTable {
     const { fleet, maxAgeMs } = this.owner;
     const keys = [...this.#stored];
     if (keys.length > 0) {
+      const listed = quoteArray(keys);
       await this.#pool.query(
         `UPDATE skein_steps.transactions SET stored_at = now()
-         WHERE fleet = $1 AND stored_at IS NULL AND (key = ANY ($2) OR handler = ANY ($2))`,
-        [fleet, keys],
+         WHERE fleet = ${quote(fleet)} AND stored_at IS NULL AND (key = ANY (${listed}) OR handler = ANY (${listed}))`,
       );
       for (const key of keys) this.#stored.delete(key);
     }
@@ -186,8 +220,8 @@ export class TransactionTable {
     this.#prunedAt = performance.now();
     await this.#pool.query(
       `DELETE FROM skein_steps.transactions
-       WHERE fleet = $1 AND stored_at < to_timestamp(greatest(0, extract(epoch FROM now()) - $2::float8))`,
-      [fleet, maxAgeMs / 1000],
+       WHERE fleet = ${quote(fleet)}
+         AND stored_at < to_timestamp(greatest(0, extract(epoch FROM now()) - ${quote(String(maxAgeMs / 1000))}::float8))`,
     );
   }
 
@@ -206,4 +240,27 @@ export class TransactionTable {
 async function identifyDatabase(client: PostgresClient): Promise<string | undefined> {
   const { rows } = await client.query(IDENTIFY);
   return (rows[0] as { readonly name: string } | undefined)?.name;
+}
+
+/**
+ * Runs Skein's own statements at READ COMMITTED. Under a default of SERIALIZABLE, their reads of the table would conflict with
+ * every step that inserts its row. Statements that are sent as one text share a transaction, but cannot have parameters.
+ */
+function readCommitted(pool: PostgresPool): PostgresClient {
+  return {
+    query: async (text) => ({ rows: lastRows(await pool.query(`SET TRANSACTION ISOLATION LEVEL READ COMMITTED; ${text}`)) }),
+  };
+}
+
+/** `pg` answers a text of several statements with a list of results. */
+export function lastRows(answer: { readonly rows: unknown[] }): unknown[] {
+  return [answer].flat().at(-1)!.rows;
+}
+
+function quote(text: string | null): string {
+  return text === null ? 'NULL' : `E'${text.replaceAll(/['\\]/g, '$&$&')}'`;
+}
+
+function quoteArray(texts: readonly string[]): string {
+  return `ARRAY[${texts.map(quote).join(', ')}]`;
 }
