@@ -13,7 +13,7 @@ tools_for() {
     runs) echo postgresql redis-server mariadb-server iproute2 nftables iptables curl bubblewrap busybox gcc fuse oldest_git git-lfs git-crypt gnupg openssh-client openssh-server python3-pytest python3-pip maven gradle cmake cargo go ruff managers python_managers runners other_runners runner_versions agents actionlint ;;
     watch) echo postgresql nats-server iproute2 gnupg openssh-client gitea schemas claude ;;
     fleet) echo postgresql nats-server python3-pip maven kafka ;;
-    cluster) echo postgresql nats-server iproute2 openssl chromium pgbouncer prometheus deployment kubernetes containerd containernetworking-plugins nftables buildah debootstrap debian maven kafka ;;
+    cluster) echo postgresql nats-server iproute2 openssl chromium pgbouncer orms prometheus deployment kubernetes containerd containernetworking-plugins nftables buildah debootstrap debian maven kafka ;;
     llm) echo postgresql nats-server chromium llama chat_model ai_sdks ;;
     memory) echo postgresql nats-server redis-server llama models ;;
     mesh) echo postgresql nats-server iproute2 openssl curl chromium nginx workerd python_tools ;;
@@ -143,6 +143,18 @@ install_ai_sdks() {
     [ ! -f "$prefix/ready" ] || continue
     npm install --prefix "$prefix" --ignore-scripts --loglevel=error "ai@$version" zod@4.6.7 && touch "$prefix/ready" || return
   done
+}
+
+# Prisma alone takes 300 MB, so these are no dependencies. Generating its client needs no schema engine, but would download one
+# unless a program is named.
+install_orms() {
+  local prefix="$tools-orms" node="$PWD/node_modules/.bin/node"
+  [ ! -f "$prefix/ready" ] || return 0
+  npm install --prefix "$prefix" --ignore-scripts --loglevel=error pg@8.23.1 postgres@3.4.7 drizzle-orm@0.45.4 knex@3.3.0 \
+    prisma@7.10.1 @prisma/client@7.10.1 @prisma/adapter-pg@7.10.1 &&
+    cp test/fixtures/schema.prisma "$prefix" &&
+    (cd "$prefix" && CHECKPOINT_DISABLE=1 PRISMA_SCHEMA_ENGINE_BINARY="$node" "$node" node_modules/prisma/build/index.js generate) &&
+    touch "$prefix/ready"
 }
 
 # GitHub's OpenAPI description is one file of a 400 MB package, which is therefore no dependency.

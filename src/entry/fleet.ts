@@ -78,6 +78,7 @@ export type {
   EmitOptions,
   PostgresClient,
   PostgresPool,
+  PostgresTransaction,
   Callback,
   Authorization,
   AuthorizeOptions,

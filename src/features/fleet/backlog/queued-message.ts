@@ -1,9 +1,10 @@
 /** Builds the messages that clients add to the backlog: while the fleet is down, or inside a transaction of their own. */
-import { checkArgument, getField, is } from '../../../core/kernel/index.ts';
+import { getField } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { acceptSendOptions, refuseConflict, type SendOptions } from '../engine/client/send-options.ts';
 import type { Receipt } from '../engine/flow.ts';
 import { acceptPayload } from '../engine/storage/payloads.ts';
+import { toPostgresClient } from '../engine/transactions/caller-transaction.ts';
 import type { PostgresClient } from '../engine/transactions/types.ts';
 import { buildSendRequest, type KeyFields, readKeyFields } from '../client/send-request.ts';
 import type { SendRequest } from '../client/wire.ts';
@@ -12,11 +13,6 @@ import type { QueuedMessage } from './table.ts';
 
 /** Adds a message to a cluster's backlog, and returns false if its id is taken by a message with different data. */
 export type QueueInCluster = (message: QueuedMessage, transaction?: PostgresClient) => Promise<boolean>;
-
-const aClient = is.rule(
-  'a client of the package pg, as pool.connect() returns it',
-  (value) => typeof (value as Partial<PostgresClient> | null)?.query === 'function' && !('totalCount' in (value as object)),
-);
 
 export function hasTransaction(options: string | SendOptions | undefined): options is SendOptions {
   return getField(options, 'transaction') !== undefined;
@@ -28,12 +24,12 @@ export async function sendInTransaction(
   { transaction, ...options }: SendOptions,
   queue: QueueInCluster,
 ): Promise<Receipt> {
-  checkArgument('send', 'transaction', transaction, aClient);
+  const client = toPostgresClient(transaction);
   const request = buildSendRequest(contract, data, options);
   const fields = readKeyFields(contract, request);
   const message = toQueuedMessage(withChosenId(request, fields), fields);
   const id = message.id as Receipt['id'];
-  if (await queue(message, transaction)) return { id, queued: true };
+  if (await queue(message, client)) return { id, queued: true };
   return refuseConflict<Receipt>(contract.type, { id, conflict: true }, options);
 }
 

@@ -206,6 +206,7 @@ export {
 } from './streams/model-messages.ts';
 export type { UserMemory } from './operations/user-memory.ts';
 export type { EmitOptions } from './client/send-options.ts';
+export type { PostgresTransaction } from './transactions/caller-transaction.ts';
 export type { PostgresClient, PostgresPool } from './transactions/types.ts';
 export { failRunningStep, noteStepInput, reserveInStep, hasRefusedOperation, runningStep } from './operations/step-runner.ts';
 export { FOR_CALLER } from './streams/relayed-batch.ts';

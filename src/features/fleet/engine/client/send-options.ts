@@ -22,7 +22,7 @@ import { type MessageMetadata, pickMetadata } from '../../../../core/structures/
 import { type AttributeChanges, changeAttributes, someAttributes } from './attributes.ts';
 import { type InputOptions, encodeInputOptions, type Origin } from '../core/input-options.ts';
 import type { Duration } from '../definition/duration.ts';
-import type { PostgresClient } from '../transactions/types.ts';
+import type { PostgresTransaction } from '../transactions/caller-transaction.ts';
 
 const ID_CHARS_MAX = 200;
 const PRIORITY_MAX = 1_000_000;
@@ -75,10 +75,10 @@ export interface SendOptions extends DeliveryOptions {
   /** The W3C `tracestate` that came with `traceparent`. */
   readonly tracestate?: string | undefined;
   /**
-   * For `send` to a fleet in PostgreSQL: a `pg` client with an open transaction in the fleet's database. The message is sent if
-   * and only if that transaction commits.
+   * For `send` to a fleet in PostgreSQL: an open transaction of `pg`, Drizzle, Knex or Prisma in the fleet's database. The message
+   * is sent if and only if that transaction commits.
    */
-  readonly transaction?: PostgresClient | undefined;
+  readonly transaction?: PostgresTransaction | undefined;
   /** @internal In place of `ttl`, for a message from the backlog: milliseconds since the epoch. */
   readonly expiresAt?: number | undefined;
   /** @internal The person on whose behalf the message is sent, for the ledger. */
