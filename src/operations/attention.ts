@@ -16,6 +16,7 @@ export interface Attention {
     | 'budget'
     | 'breaker'
     | 'overrun'
+    | 'stopped'
     | 'connector'
     | 'alert'
     | 'failed'
@@ -100,6 +101,13 @@ export function partitionAttention(fleet: string, liveNodes: number, unowned: re
   return unowned.length === 0
     ? []
     : [{ kind: 'partition', subject: fleet, what: `no node holds ${unowned.join(', ')}`, next: '' }];
+}
+
+/** The work that a stopped fleet would do at once. `queued` is the size of its backlog. */
+export function stoppedAttention({ name, status }: FlowSnapshot, queued: number): Attention[] {
+  const count = status.agents.reduce((sum, { waiting, running }) => sum + waiting + running, queued);
+  const what = `it is stopped, with ${plural(count, 'message')} waiting`;
+  return count === 0 ? [] : [{ kind: 'stopped', subject: `host/flow/${name}`, what, next: 'skein up' }];
 }
 
 export function connectorAttention(fleet: string, connectors: readonly ConnectorStatus[]): Attention[] {

@@ -5,6 +5,7 @@
 import { parseExactJson } from '../../core/kernel/exact-json.ts';
 import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
 import { type Agent, agent as defineAgent, NonRetryableError } from './engine/definition/agent.ts';
+import { backlogAgent, RefusedMessage } from './backlog/refused-message.ts';
 import { callbackMethod } from './calls/callback-url.ts';
 import { flagMethod } from './flags/read.ts';
 import { agentAddress, connectorName, partitionHost } from './names.ts';
@@ -97,14 +98,16 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
     ...(broker === undefined ? [] : [broker]),
     ...(timetables.length > 0 ? [scheduleAgent(name, timetables, services.warn)] : []),
     storedSchedulesAgent(name, schedulableContracts(parts), services.warn),
+    backlogAgent(services.sendQueued),
   ];
-  // Besides the user's inputs, the flow accepts the current time for its schedules, invalid records from its sources, and the
-  // outputs that its sinks could not publish.
+  // Besides the user's inputs, the flow accepts the current time for its schedules, invalid records from its sources, the
+  // outputs that its sinks could not publish, and the queued messages that it has refused.
   const accepted = [
     ...inputs,
     ...(timetables.length > 0 ? [ClockReport] : []),
     ...(parts.sources.length > 0 ? [InvalidRecord] : []),
     ...(parts.sinks.length > 0 ? [RefusedOutput] : []),
+    RefusedMessage,
   ];
   const handlerServices: FleetHandlerServices = {
     ...services,

@@ -1,4 +1,5 @@
 /** The public types of a fleet. */
+import type { SendWithChosenId } from './backlog/send.ts';
 import type { Alert } from '../../core/governance/index.ts';
 import type { TraceContext } from '../../core/ports/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
@@ -216,6 +217,8 @@ export interface FleetServices {
   readonly mesh?: HandlerMesh | undefined;
   /** Whether handlers may connect to the fleet's sinks. Default: false. */
   readonly hasTopics?: boolean;
+  /** Sends a message of the backlog again. Default: it stays refused. */
+  readonly sendQueued?: SendWithChosenId;
   /** Logs a warning. Default: none is logged. */
   readonly warn?: (detail: string) => void;
 }

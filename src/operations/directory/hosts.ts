@@ -2,10 +2,12 @@
  * Collects the status of everything in a state directory except its runs: fleets and flows, shards, memories, other hosts, and
  * the problems that need attention.
  */
+import { errorMessage } from '../../core/kernel/index.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
+import { fileBacklog } from '../../features/fleet/backlog/file.ts';
 import { embeddedSource, readOutline } from '../../features/fleet/inspect/source.ts';
 import { embeddedVitals } from '../../features/fleet/monitoring/vitals.ts';
-import { readFlows } from '../../features/fleet/engine/inspection/inspect.ts';
+import { type FlowSnapshot, readFlows } from '../../features/fleet/engine/inspection/inspect.ts';
 import { listMemories } from '../../features/memory/list-memories.ts';
 import { readShards } from '../../features/shards/inspect.ts';
 import { displayName } from '../../platform/host-address.ts';
@@ -13,7 +15,7 @@ import { countByAudience } from '../../platform/dead-letters.ts';
 import { fetchHostHealth, type StoredHost } from '../../platform/stored-hosts.ts';
 import type { HaltRow } from '../../platform/index.ts';
 import { type Attention, flowAttention, haltAttention, hostAttention, deadLetterAttention } from '../attention.ts';
-import { connectorAttention, hostState } from '../attention.ts';
+import { connectorAttention, hostState, stoppedAttention } from '../attention.ts';
 import { findHost } from '../host-names.ts';
 import type { HostRow, HostsStatus } from '../status.ts';
 
@@ -29,8 +31,11 @@ export async function inspectHosts(
   const outlines = await Promise.all(flows.flatMap(({ name }) => embeddedSource(home, name) ?? []).map(readOutline));
   const shards = allShards.filter(({ address }) => hosts.some(({ realm, id }) => address === `host:${realm}/${id}`));
   const fleets = outlines.flatMap((outline) => (outline?.isFleet === true ? [outline.name] : []));
-  const isRunning = (fleet: string): boolean =>
-    inspected.some(({ row }) => row.name === `host/flow/${fleet}` && row.state === 'running');
+  const stateOf = (fleet: string): HostRow['state'] | undefined =>
+    inspected.find(({ row }) => row.name === `host/flow/${fleet}`)?.row.state;
+  const isRunning = (fleet: string): boolean => stateOf(fleet) === 'running';
+  const stopped = flows.filter(({ name }) => fleets.includes(name) && stateOf(name) === 'stopped');
+  const stoppedItems = await Promise.all(stopped.map((flow) => inspectStopped(home, flow)));
   const vitals = await Promise.all(
     fleets.map(async (name) => [name, await embeddedVitals(home, name, isRunning(name))] as const),
   );
@@ -40,6 +45,7 @@ export async function inspectHosts(
     attention: [
       ...halts.map(haltAttention),
       ...flows.flatMap(flowAttention),
+      ...stoppedItems.flat(),
       ...vitals.flatMap(([name, { connectors }]) => connectorAttention(name, connectors)),
       ...inspected.flatMap(({ attention }) => attention),
       ...[...new Set([...unreadable, ...read.unreadable])].map((what): Attention => ({
@@ -79,6 +85,14 @@ async function inspect(host: StoredHost): Promise<{ readonly row: HostRow; reado
     row: { name, state: hostState(host, health), pid, asOf: new Date(host.asOf).toISOString(), deadLetters },
     attention,
   };
+}
+
+async function inspectStopped(home: string, flow: FlowSnapshot): Promise<Attention[]> {
+  try {
+    return stoppedAttention(flow, await fileBacklog(home, flow.name).count());
+  } catch (error) {
+    return [{ kind: 'unreadable', subject: `host/flow/${flow.name}`, what: errorMessage(error), next: '' }];
+  }
 }
 
 function countLetters({ store }: StoredHost): number | null {

@@ -140,24 +140,70 @@ export function backlogTests(newPlace) {
     expect(await last).toBe(29);
   });
 
-  it('keeps and reports a message that the fleet refuses, and takes it once the fleet accepts it', async () => {
+  it('makes a dead letter of a message that the fleet refuses, whose retry delivers it under its id', async () => {
     const { place, client } = await stopped();
     const logged = [];
     spy(process, 'emitWarning').mockImplementation((text) => logged.push(text));
-    for (const id of ['early', 'unwanted']) await client.send(Later, { n: id }, { id });
+    await client.send(Later, { n: 'early' }, { id: 'early', attributes: { customer: 'acme' } });
     await client.send(Job, { n: 'fine' }, { id: 'fine' });
     const app = await place.open(shop(), { onEvent: ({ detail }) => logged.push(detail) });
     expect(await client.result('fine')).toBe('fine');
     await expect(client.result('early')).rejects.toMatchObject({ code: 'message-failed' });
     await expect(client.stream('early').text()).rejects.toThrow('is not an input');
     expect(await client.describe('early')).toMatchObject({ state: 'failed', error: expect.stringContaining('is not an input') });
-    expect(logged).toContainEqual(expect.stringMatching(/"early" was refused, and is kept.*is not an input/));
-    expect(await client.cancel('unwanted')).toBe(true);
+    expect(logged).toContainEqual(expect.stringMatching(/"early" was refused: .*is not an input/));
+    const { attention } = JSON.parse((await runCli(['status', ...place.flags])).out);
+    expect(attention).toContainEqual(expect.objectContaining({ kind: 'dead-letters' }));
+    expect((await runCli(['dlq', ...place.flags], true)).out).toContain('"early" was refused');
+    await app.retry((await app.deadLetters())[0].key);
+    await app.settled();
+    expect(await app.deadLetters()).toHaveLength(1);
     await app.close();
 
     const handled = [];
-    await (await place.open(shop(handled, { offers: [Job, Pay, Later] }))).settled();
+    const next = await place.open(shop(handled, { offers: [Job, Pay, Later] }));
+    await next.retry((await next.deadLetters())[0].key);
+    expect(await next.result('early')).toBe('early');
+    expect(await next.describe('early')).toMatchObject({ state: 'completed', attributes: { customer: 'acme' } });
+    await next.settled();
+    expect(await next.deadLetters()).toEqual([]);
     expect(handled).toEqual(['early']);
+  });
+
+  it('makes a dead letter of each message that reuses an id with other data', async () => {
+    const { place, client } = await stopped();
+    spy(process, 'emitWarning').mockImplementation(() => {});
+    for (const [earlier, n] of ['first', 'second', 'third'].entries()) {
+      await client.send(Job, { n }, { id: 'reused' });
+      const app = await place.open(shop());
+      await app.settled();
+      expect(await app.result('reused')).toBe('first');
+      expect(await app.deadLetters()).toHaveLength(earlier);
+      await app.close();
+    }
+  });
+
+  it("erases a refused message's dead letter with its user", async () => {
+    const place = await newPlace();
+    const order = (n) => defineContract('order', Type.Object({ who: Type.String(), n }), { user: 'who' });
+    const strict = () => shop([], { offers: [order(Type.Number())] });
+    await (await place.open(strict())).close();
+    spy(process, 'emitWarning').mockImplementation(() => {});
+    const client = await place.connect({ name: 'shop', queueWhenDown: true });
+    for (const who of ['ann', 'bob']) await client.send(order(Type.String()), { who, n: `from ${who}` }, { id: 'order' });
+    const app = await place.open(strict());
+    await app.settled();
+    expect(await app.forUser('ann').describe('order')).toMatchObject({ state: 'failed' });
+    await expect(app.describe('order')).rejects.toThrow('several users have the id "order"');
+    expect((await app.forgetUser('ann')).unreached).toEqual([]);
+    expect((await app.deadLetters()).map(({ bytes }) => bytes)).toEqual([expect.stringContaining('from bob')]);
+  });
+
+  it('needs attention while messages wait for a stopped fleet', async () => {
+    const { place, client } = await stopped();
+    await client.send(Job, { n: 1 });
+    const { attention } = JSON.parse((await runCli(['status', ...place.flags])).out);
+    expect(attention).toMatchObject([{ next: 'skein up' }]);
   });
 
   it('the CLI queues a message while the fleet is down', async () => {

@@ -24,6 +24,8 @@ export interface QueueingConnection {
   send(request: SendRequest, how: KeyFields & { readonly mayQueue: boolean }): Promise<Receipt>;
   /** Present with a `store` URL. */
   readonly queue: QueueInCluster | undefined;
+  /** Call it before `queue` gets a transaction. It never rejects. */
+  prepareTransactions(): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -75,6 +77,7 @@ export async function connectQueueing(address: FleetAddress, reconnectMs: number
       const id = message.id as Receipt['id'];
       return (await added) ? { id, queued: true } : { id, conflict: true };
     },
+    prepareTransactions: async () => nodes?.prepareTransactions(),
     close: async () => nodes?.close(),
   };
 }

@@ -1,17 +1,14 @@
 /**
- * Moves the backlog (messages sent while the fleet was down) into the running fleet, in order. A message is *taken* once the
- * fleet has accepted it. Each message has a client-chosen id, so submitting one twice is harmless. A *pass* submits batches until
- * no message is pending.
- *
- * A message that the fleet rejects is *set aside*: its row stays in the backlog, with the error. Either the fleet refused it, or
- * it is a *conflict*, which means that another message has the same id or idempotency key but different data.
+ * Moves the backlog (messages sent in a transaction, or while the fleet was down) into the running fleet, in order. A message is
+ * *taken* once the fleet has stored it, as work or as a dead letter. Each message has a client-chosen id, so submitting one twice
+ * is harmless. A *pass* submits batches until no row is left.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CancelledError, MessageFailedError, errorMessage } from '../../../core/kernel/index.ts';
-import type { Receipt } from '../engine/index.ts';
+import { errorMessage, getField } from '../../../core/kernel/index.ts';
 import { unlessAborted } from '../client/abort.ts';
-import { isTransientPartitionError } from '../partition/requests.ts';
-import { encodeError } from '../client/wire.ts';
+import type { DeadLetterRow } from './dead-letter.ts';
+import { describeRefusal, offerMessage } from './refused-message.ts';
+import type { SendWithChosenId } from './send.ts';
 import type { Backlog, BacklogRow, QueuedMessage } from './table.ts';
 
 const POLL_MS = 2_000;
@@ -19,7 +16,8 @@ const START_MS = 2_000; // the longest that startup waits for the backlog, so th
 
 export interface IntakeOptions {
   readonly backlog: Backlog;
-  readonly send: (message: QueuedMessage) => Promise<Receipt>;
+  readonly send: SendWithChosenId;
+  readonly deadLetter: DeadLetterRow;
   readonly warn: (detail: string) => void;
   readonly stopping: AbortSignal;
   /**
@@ -37,31 +35,41 @@ export class Intake {
   #progress = Promise.withResolvers<void>();
   #lastWarning: string | null = null;
   /**
-   * The row positions of the messages in the current batch that the fleet has accepted. Their rows are removed only after the
+   * The row positions of the messages in the current batch that the fleet has taken. Their rows are removed only after the
    * whole batch has been submitted.
    */
   readonly #taken = new Set<number>();
+  /** The rows that the last pass could not make dead letters, each with the error. They hold up no other row. */
+  #skipped: ReadonlyMap<number, unknown> = new Map();
+  #failingSince: number | null = null;
+  /** A query that is retried during an outage does not fail. */
+  #queryingSince: number | null = null;
 
   constructor(options: IntakeOptions) {
     this.backlog = options.backlog;
     this.#options = options;
   }
 
+  /** For how long rows could not be taken. Waiting at a full queue does not count. */
+  get stalledMs(): number {
+    const since = this.#options.isResponsible() ? (this.#failingSince ?? this.#queryingSince) : null;
+    return since === null ? 0 : performance.now() - since;
+  }
+
   /** Starts polling. Resolves once the queued messages have been submitted, or after `START_MS`. */
   async start(): Promise<void> {
-    const { backlog, stopping, isResponsible } = this.#options;
-    const poll = (): Promise<void> => (isResponsible() ? this.#takeOrReport() : Promise.resolve());
-    const first = backlog.requeueRefused().then(poll, (error: unknown) => this.#warnOnce(error));
+    const { backlog, stopping } = this.#options;
+    const first = this.#poll();
     void (async () => {
       // After the first poll, poll every `POLL_MS` until `stopping` is aborted, which makes the sleep reject.
-      for (await first; await sleep(POLL_MS, true, { signal: stopping, ref: false }).catch(() => false);) await poll();
+      for (await first; await sleep(POLL_MS, true, { signal: stopping, ref: false }).catch(() => false);) await this.#poll();
     })();
     if (backlog.exists) await Promise.race([first, sleep(START_MS, null, { ref: false })]);
   }
 
   /**
-   * Resolves when every message that was queued before the call has been accepted or set aside. A pass that is already running
-   * may miss such a message, so all callers share one further pass that starts after it.
+   * Resolves when every message that was queued before the call has been taken or skipped. A pass that is already running may
+   * miss such a message, so all callers share one further pass that starts after it.
    */
   takeAll(): Promise<void> {
     const begin = (): Promise<void> => {
@@ -71,87 +79,86 @@ export class Intake {
     return (this.#nextPass ??= this.#currentPass.then(begin, begin));
   }
 
-  /** Waits while the message is pending. Resolves with its row if it was set aside, and otherwise with null. */
-  async waitUntilTaken(id: string, signal?: AbortSignal): Promise<BacklogRow | null> {
+  /** Waits while the message is in the backlog. */
+  async waitUntilTaken(id: string, signal?: AbortSignal): Promise<void> {
     for (;;) {
       const { promise: progress } = this.#progress;
       const row = await this.backlog.find(id);
-      if (row?.state !== 'pending') return row;
-      if (this.#taken.has(row.position)) return null;
+      if (row === null || this.#taken.has(row.position)) return;
+      if (this.#skipped.has(row.position)) await unlessAborted(sleep(POLL_MS), signal);
       await unlessAborted(Promise.race([progress, this.takeAll()]), signal);
     }
   }
 
-  #takeOrReport(): Promise<void> {
-    return this.takeAll().then(
-      () => void (this.#lastWarning = null),
-      (error: unknown) => this.#warnOnce(error),
-    );
-  }
-
-  #warnOnce(error: unknown): void {
-    const { warn, stopping } = this.#options;
-    const detail = `queued messages cannot be taken at present, and are kept: ${errorMessage(error)}`;
-    if (detail !== this.#lastWarning && !stopping.aborted) warn(detail);
-    this.#lastWarning = detail;
-  }
-
-  /** Submits batches until no message is pending. A temporary error ends the pass, and the remaining rows stay pending. */
-  async #takeBatches(): Promise<void> {
-    const { backlog } = this.#options;
-    for (let rows = await backlog.next(); rows.length > 0; rows = await backlog.next()) {
-      const read = await Promise.allSettled(rows.map((row) => row.message()));
-      for (const one of read) if (one.status === 'rejected' && isTemporary(one.reason)) throw one.reason;
-      // All messages are submitted in one turn of the event loop, which preserves their order.
-      const sent = await Promise.allSettled(
-        read.map((one, i) => (one.status === 'fulfilled' ? this.#submit(rows[i]!, one.value) : Promise.reject(one.reason))),
-      );
-      await backlog.remove(rows.filter(({ position }) => this.#taken.has(position))).finally(() => this.#taken.clear());
-      for (const [i, outcome] of sent.entries()) {
-        const one = read[i]!;
-        await this.#setAsideIfRejected(
-          rows[i]!,
-          one.status === 'fulfilled' ? JSON.stringify(one.value.id) : `#${rows[i]!.position}`,
-          outcome,
-        );
-      }
-      this.#notifyProgress();
+  async #poll(): Promise<void> {
+    const { warn, stopping, isResponsible } = this.#options;
+    const takeAndCheck = async (): Promise<void> => {
+      await this.takeAll();
+      for (const error of this.#skipped.values()) throw error;
+    };
+    try {
+      if (isResponsible()) await takeAndCheck();
+      this.#lastWarning = null;
+      this.#failingSince = null;
+    } catch (error) {
+      this.#failingSince ??= performance.now();
+      const detail = `queued messages cannot be taken at present, and are kept: ${errorMessage(error)}`;
+      if (detail !== this.#lastWarning && !stopping.aborted) warn(detail);
+      this.#lastWarning = detail;
     }
   }
 
-  async #submit({ position }: BacklogRow, message: QueuedMessage): Promise<Receipt> {
-    const receipt = await this.#options.send(message);
-    if (receipt.conflict !== true) this.#taken.add(position);
+  /** Submits batches until no row is left. A temporary error ends the pass, and the remaining rows stay. */
+  async #takeBatches(): Promise<void> {
+    const { backlog } = this.#options;
+    const skipped = new Map<number, unknown>();
+    const next = (): Promise<BacklogRow[]> => this.#timeQuery(backlog.next([...skipped.keys()]));
+
+    for (let rows = await next(); rows.length > 0; rows = await next()) {
+      const messages = await Promise.all(rows.map(readUnlessDamaged));
+      // All messages are submitted in one turn of the event loop, which preserves their order.
+      const outcomes = await Promise.allSettled(rows.map((row, i) => this.#take(row, messages[i] ?? null, skipped)));
+      const taken = rows.filter(({ position }) => this.#taken.has(position));
+      await this.#timeQuery(backlog.remove(taken)).finally(() => this.#taken.clear());
+      this.#notifyProgress();
+      for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
+      if (skipped.size + this.#skipped.size === 0) this.#failingSince = null;
+    }
+    this.#skipped = skipped;
+  }
+
+  async #take(row: BacklogRow, message: QueuedMessage | null, skipped: Map<number, unknown>): Promise<void> {
+    const { send, deadLetter, warn } = this.#options;
+    const reason = message === null ? 'it is damaged' : await offerMessage(send, message);
+    if (reason !== null) {
+      try {
+        await deadLetter(row, message);
+      } catch (error) {
+        skipped.set(row.position, error);
+        return;
+      }
+      warn(`${describeRefusal(message?.id ?? `#${row.position}`, reason)}; see skein dlq`);
+    }
+    this.#taken.add(row.position);
     this.#notifyProgress();
-    return receipt;
+  }
+
+  #timeQuery<T>(query: Promise<T>): Promise<T> {
+    this.#queryingSince = performance.now();
+    return query.finally(() => (this.#queryingSince = null));
   }
 
   #notifyProgress(): void {
     this.#progress.resolve();
     this.#progress = Promise.withResolvers();
   }
+}
 
-  /** Sets a message aside if its submission was refused or conflicted. Rethrows a temporary error. */
-  async #setAsideIfRejected(row: BacklogRow, name: string, outcome: PromiseSettledResult<Receipt>): Promise<void> {
-    if (outcome.status === 'fulfilled' && outcome.value.conflict !== true) return;
-    if (outcome.status === 'rejected' && isTemporary(outcome.reason)) throw outcome.reason;
-    // The erasure of its user has withdrawn it, and deleted its row.
-    if (outcome.status === 'rejected' && outcome.reason instanceof CancelledError) return;
-    const detail =
-      outcome.status === 'fulfilled'
-        ? `the queued message ${name} was not taken, and is kept: message ${outcome.value.id} has its id or idempotency key, but different data`
-        : `the queued message ${name} was refused, and is kept for the next start unless it is cancelled: ${errorMessage(outcome.reason)}`;
-    await this.backlog.setAside(row, outcome.status === 'fulfilled' ? 'conflict' : 'refused', detail);
-    this.#options.warn(detail);
+async function readUnlessDamaged(row: BacklogRow): Promise<QueuedMessage | null> {
+  try {
+    return await row.message();
+  } catch (error) {
+    if (error instanceof SyntaxError || getField(error, 'code') === 'undecryptable') return null;
+    throw error;
   }
-}
-
-/** The error for a caller that awaits the result of a message that was set aside. */
-export async function setAsideError(row: BacklogRow): Promise<Error> {
-  return new MessageFailedError(await row.error(), { reason: 'refused' });
-}
-
-function isTemporary(error: unknown): boolean {
-  const encoded = encodeError(error);
-  return encoded.retryable || isTransientPartitionError(encoded);
 }

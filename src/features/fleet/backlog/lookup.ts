@@ -2,8 +2,7 @@
  * Wraps the methods that address a message by id (`result`, `signal`, `cancel`, ...) so that they also find a message that is
  * still in the backlog, the durable queue for messages sent while the fleet was down.
  *
- * `Intake` moves messages from the backlog into the fleet. Its `waitUntilTaken` resolves with null once the fleet has accepted a
- * message, or with the message's row if the fleet rejected it.
+ * `Intake` moves messages from the backlog into the fleet. One that the fleet has refused is found as its `RefusedMessage`.
  */
 import { type MessageMetadata, pickMetadata } from '../../../core/structures/message-metadata.ts';
 import { ambiguousId } from '../engine/client/chosen-ids.ts';
@@ -13,7 +12,8 @@ import { type DescribesForUser, messageMethods } from '../engine/client/message-
 import { resultWithin } from '../engine/client/real-time.ts';
 import type { FleetDefinition } from '../types.ts';
 import { encodeError } from '../client/wire.ts';
-import { type Intake, setAsideError } from './intake.ts';
+import type { Intake } from './intake.ts';
+import { refusalId } from './refused-message.ts';
 import type { BacklogRow } from './table.ts';
 
 /** The partition number that is reported for a message that is still in the backlog. */
@@ -38,6 +38,13 @@ export function includingBacklog(
   definition: FleetDefinition,
 ): { readonly methods: BacklogAwareMethods; readonly access: MessageAccess } {
   const { backlog } = intake;
+  const refusalParts = async (id: string, user?: string): Promise<MessagePart[]> => {
+    const parts = await acceptedAccess.parts(refusalId(id), user).catch((error: unknown) => {
+      throw encodeError(error).code === 'ambiguous' ? ambiguousId(id) : error;
+    });
+    // A completed one has delivered the message.
+    return parts.flatMap((part) => (part.state === 'completed' ? [] : [{ ...part, name: id }]));
+  };
   const access: MessageAccess = {
     ...acceptedAccess,
     async parts(id, user) {
@@ -45,11 +52,13 @@ export function includingBacklog(
       if (parts.length > 0 || !backlog.exists) return parts;
       // A row does not always name its user, so let the fleet accept it first.
       if (user !== undefined) await intake.waitUntilTaken(id);
-      const [row = null, other] = user === undefined ? await backlog.findAny(id) : [await backlog.findExact(id, user)];
+      const [row, other] = user === undefined ? await backlog.findAny(id) : [];
       if (other !== undefined) throw ambiguousId(id);
-      // The fleet may have accepted the message between the two lookups.
-      if (row === null || (user !== undefined && row.state === 'pending')) return acceptedAccess.parts(id, user);
-      return backlogMessageParts(row, definition);
+      if (row !== undefined) return backlogMessageParts(row, definition);
+      const refused = await refusalParts(id, user);
+      // The fleet may have accepted the message since the first lookup.
+      const accepted = await acceptedAccess.parts(id, user);
+      return accepted.length > 0 ? accepted : refused;
     },
     // A message in the backlog has no stream yet. Wait until it leaves the backlog, and then return an empty page of events.
     // Return null if the reader stops first.
@@ -61,18 +70,24 @@ export function includingBacklog(
 
   // A signal or cancellation first waits until its message has left the backlog. Otherwise the fleet would answer "not found",
   // and store that answer under the signal's idempotency key. The waits for one id are chained, so that signals keep their order.
-  const lookups = new Map<string, Promise<BacklogRow | null>>();
-  const afterIntake = (id: string, use: (rejectedRow: BacklogRow | null) => Promise<boolean>): Promise<boolean> => {
-    if (typeof id !== 'string' || !backlog.exists) return use(null);
-    const lookUp = (): Promise<BacklogRow | null> => intake.waitUntilTaken(id);
+  const lookups = new Map<string, Promise<void>>();
+  const afterIntake = (id: string, use: () => Promise<boolean>): Promise<boolean> => {
+    if (typeof id !== 'string' || !backlog.exists) return use();
+    const lookUp = (): Promise<void> => intake.waitUntilTaken(id);
     const lookup = lookups.get(id)?.then(lookUp, lookUp) ?? lookUp();
     lookups.set(id, lookup);
     return lookup.finally(() => lookups.get(id) === lookup && lookups.delete(id)).then(use);
   };
   const resultAfterIntake = async (id: string, signal?: AbortSignal): Promise<unknown> => {
-    const rejectedRow = await intake.waitUntilTaken(id, signal);
-    if (rejectedRow !== null) throw (await backlog.findAny(id)).length > 1 ? ambiguousId(id) : await setAsideError(rejectedRow);
-    return flow.result(id, signal === undefined ? {} : { signal });
+    const options = signal === undefined ? {} : { signal };
+    await intake.waitUntilTaken(id, signal);
+    return flow.result(id, options).catch(async (error: unknown) => {
+      if (encodeError(error).code !== 'not-found') throw error;
+      const [refused] = await refusalParts(id);
+      // This rejects, unless a retry delivers the message.
+      if (refused !== undefined) await flow.result(refused.id, options);
+      return flow.result(id, options);
+    });
   };
   // Only `describe` and `stream` are used from these methods, so the key that signs approvals is never needed.
   const readMethods = messageMethods(access, () => Promise.reject(new Error('it signs nothing')));
@@ -87,14 +102,7 @@ export function includingBacklog(
       }),
     signal: (id: string, signal: never, data: unknown, key?: string, by?: OnBehalf) =>
       afterIntake(id, () => flow.signal(id, signal, data, key, by)),
-    cancel: (id: string, by?: OnBehalf) =>
-      afterIntake(id, async (rejectedRow) => {
-        // Throws if several users have the id. A message that the fleet has accepted may be another user's than the row.
-        const [part] = rejectedRow === null ? [] : await access.parts(id);
-        if (part?.user !== undefined && part.user !== ((await rejectedRow!.message()).user ?? part.user)) throw ambiguousId(id);
-        if (rejectedRow !== null) await backlog.remove([rejectedRow]);
-        return (await flow.cancel(id, by)) || rejectedRow !== null;
-      }),
+    cancel: (id: string, by?: OnBehalf) => afterIntake(id, () => flow.cancel(id, by)),
   };
   return { methods: methods as BacklogAwareMethods, access };
 }
@@ -116,9 +124,8 @@ async function backlogMessageParts(row: BacklogRow, { agents }: FleetDefinition)
     ...pickMetadata(message as MessageMetadata),
     waitsFor: [],
     partition: BACKLOG_PARTITION,
-    ...(row.state === 'pending'
-      ? ({ state: 'queued', isComplete: false } as const)
-      : ({ state: 'failed', isComplete: true, error: { kind: 'failed', message: await row.error() } } as const)),
+    state: 'queued' as const,
+    isComplete: false,
   };
   const parts = agents
     .filter(({ plan }) => includesType(plan.inputs))

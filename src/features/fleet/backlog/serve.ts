@@ -5,14 +5,17 @@ import type { Receipt } from '../engine/index.ts';
 import type { MessageAccess } from '../engine/client/message-access.ts';
 import { userOfInput } from '../engine/client/user-addresses.ts';
 import type { FleetDefinition } from '../types.ts';
+import { createDeadLetterer } from './dead-letter.ts';
 import { Intake, type IntakeOptions } from './intake.ts';
 import { type MessageLookupMethods, includingBacklog, type BacklogAwareMethods } from './lookup.ts';
 import { createChosenIdSender, type SendWithChosenId } from './send.ts';
 
-interface ServeOptions extends Omit<IntakeOptions, 'send'> {
+interface ServeOptions extends Omit<IntakeOptions, 'send' | 'deadLetter'> {
   readonly flow: MessageLookupMethods;
   readonly access: MessageAccess;
   readonly submit: (input: Input) => Promise<Receipt>;
+  /** Rejects while some node could not handle a `RefusedMessage`. */
+  readonly checkNodes?: () => Promise<void>;
 }
 
 export interface ServedBacklog {
@@ -25,16 +28,22 @@ export interface ServedBacklog {
   readonly served: BacklogAwareMethods & { readonly access: MessageAccess; readonly sendAfterBacklog: SendWithChosenId };
   /** Starts moving queued messages into the fleet. Call it once the fleet accepts messages. */
   start(): Promise<void>;
+  /** For how long queued messages could not be taken, if they cannot. */
+  gauges(): Iterable<readonly [name: string, value: number]>;
   /** Withdraws the sends of the user with this hash that wait behind the backlog. */
   withdraw(user: string): Promise<void>;
 }
 
 export function serveBacklog(
   definition: FleetDefinition,
-  { flow, access: acceptedAccess, submit, ...options }: ServeOptions,
+  { flow, access: acceptedAccess, submit, checkNodes, ...options }: ServeOptions,
 ): ServedBacklog {
   const send = createChosenIdSender(definition, (input) => submit(input));
-  const intake = new Intake({ ...options, send });
+  const deadLetter = createDeadLetterer(definition, async (input) => {
+    await checkNodes?.();
+    return submit(input);
+  });
+  const intake = new Intake({ ...options, send, deadLetter });
   const { methods, access } = includingBacklog(flow, acceptedAccess, intake, definition);
   const waiting = new WaitingSends();
   const sendAfterBacklog = createChosenIdSender(definition, (input, contract) =>
@@ -48,6 +57,10 @@ export function serveBacklog(
     methods,
     served: { ...methods, access, sendAfterBacklog },
     start: () => intake.start(),
+    *gauges() {
+      const seconds = Math.floor(intake.stalledMs / 1000);
+      if (seconds > 0) yield ['skein_backlog_stalled_seconds', seconds];
+    },
     withdraw: (user) => waiting.withdraw(user),
   };
 }

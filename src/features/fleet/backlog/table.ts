@@ -1,6 +1,8 @@
 /**
- * The *backlog*: the messages that clients have queued while a fleet was down, as a table in SQLite or PostgreSQL. The fleet
+ * The *backlog*: the messages that clients have queued in a transaction or while a fleet was down, as a table in SQLite or PostgreSQL. The fleet
  * removes each row after it has accepted the message. A row's `position` gives the queue order.
+ *
+ * The column `state` is written for nodes of the previous release. Every row is pending, whatever that column says.
  */
 import { canonicalJson, type Json, OverloadedError, sha256Hex } from '../../../core/kernel/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
@@ -18,18 +20,11 @@ export interface QueuedMessage extends Omit<SendOptions, 'delayMs'> {
   readonly data: unknown;
 }
 
-/**
- * A `pending` message waits for the fleet. A `refused` message was rejected by the fleet, and is tried again at its next start. A
- * `conflict` has the id or key of another message with different data, and is never retried.
- */
-export type BacklogState = 'pending' | 'refused' | 'conflict';
-
 export interface BacklogRow {
   readonly position: number;
-  readonly state: BacklogState;
+  /** The message as it is stored, which may be encrypted. */
+  readonly stored: string;
   readonly message: () => Promise<QueuedMessage>;
-  /** Why the fleet did not accept the message. */
-  readonly error: () => Promise<string>;
 }
 
 /** The storage behind a backlog. `seal` encrypts a value if the fleet is encrypted, and `open` decrypts it. */
@@ -46,9 +41,7 @@ export interface BacklogDatabase {
 
 interface StoredRow {
   readonly position: number | string;
-  readonly state: BacklogState;
   readonly body: string;
-  readonly error: string | null;
 }
 
 export class Backlog {
@@ -67,14 +60,12 @@ export class Backlog {
   }
 
   /**
-   * Queues a message, and resolves once it is durable. Returns false if a message with the same id and user, but different data, is pending.
-   * A rejected message with the same id is replaced.
+   * Queues a message, and resolves once it is durable. Returns false if a message with the same id and user, but different data,
+   * is queued.
    */
   async add(message: QueuedMessage): Promise<boolean> {
     const table = this.#table;
-    const hash = idHash(message.id, message.user);
-    const body = await this.#database.seal(JSON.stringify(message));
-    await this.#query(`DELETE FROM ${table} WHERE fleet = $1 AND id_hash = $2 AND state <> 'pending'`, hash);
+    const { hash, body } = await this.encode(message);
     const added = await this.#query(
       `INSERT INTO ${table} (fleet, id_hash, state, body) SELECT $1, $2, 'pending', $3
        WHERE (SELECT count(*) FROM ${table} WHERE fleet = $1) < ${MESSAGES_MAX} ON CONFLICT DO NOTHING RETURNING 1`,
@@ -84,21 +75,39 @@ export class Backlog {
     if (added.length > 0) return true;
     const existing = await (await this.findExact(message.id, message.user))?.message();
     if (existing !== undefined) return hasSameContent(existing, message);
-    const [countRow] = await this.#query<{ total: number | string }>(`SELECT count(*) AS total FROM ${table} WHERE fleet = $1`);
     // Nothing was inserted, yet there is no duplicate and the table is not full. So the fleet has just removed the row that
     // blocked the insert: try again.
-    if (Number(countRow!.total) < MESSAGES_MAX) return this.add(message);
-    throw new OverloadedError(`${MESSAGES_MAX} messages are queued for the fleet ${this.#fleet}: start it with skein up`);
+    if (!(await this.isFull())) return this.add(message);
+    throw backlogFullError(this.#fleet);
   }
 
-  /** Up to two messages of any users with this id, pending ones first. */
+  async isFull(): Promise<boolean> {
+    return (await this.#query(`SELECT 1 FROM ${this.#table} WHERE fleet = $1 LIMIT 1 OFFSET ${MESSAGES_MAX - 1}`)).length > 0;
+  }
+
+  async count(): Promise<number> {
+    if (!this.exists) return 0;
+    const [row] = await this.#query<{ total: number | string }>(`SELECT count(*) AS total FROM ${this.#table} WHERE fleet = $1`);
+    return Number(row!.total);
+  }
+
+  /** The columns `id_hash` and `body` of a message. */
+  async encode(message: QueuedMessage): Promise<{ readonly hash: string; readonly body: string }> {
+    return { hash: idHash(message.id, message.user), body: await this.#database.seal(JSON.stringify(message)) };
+  }
+
+  async decode(body: string): Promise<QueuedMessage> {
+    return JSON.parse(await this.#database.open(body)) as QueuedMessage;
+  }
+
+  /** The last two messages of any users with this id. */
   async findAny(id: string): Promise<BacklogRow[]> {
     if (!this.exists) return [];
-    const query = `SELECT * FROM ${this.#table} WHERE fleet = $1 AND id_hash BETWEEN $2 AND $3 ORDER BY state <> 'pending', position DESC LIMIT 2`;
+    const query = `SELECT * FROM ${this.#table} WHERE fleet = $1 AND id_hash BETWEEN $2 AND $3 ORDER BY position DESC LIMIT 2`;
     return this.#queryRows(query, idHash(id), `${idHash(id)}z`);
   }
 
-  /** A message of any user with this id: the last pending one, if there is one. */
+  /** The last message of any user with this id. */
   async find(id: string): Promise<BacklogRow | null> {
     return (await this.findAny(id))[0] ?? null;
   }
@@ -110,22 +119,23 @@ export class Backlog {
     return row ?? null;
   }
 
-  /** Returns the next batch: the oldest pending messages, up to `BATCH_MAX` and `BATCH_BYTES`. */
-  async next(): Promise<BacklogRow[]> {
+  /** Returns the next batch: the oldest messages, up to `BATCH_MAX` and `BATCH_BYTES`, without those at `skipped`. */
+  async next(skipped: readonly number[] = []): Promise<BacklogRow[]> {
     if (!this.exists) return [];
+    const unlessSkipped = skipped.length === 0 ? '' : `AND position NOT IN (${skipped.join()})`;
     return this.#queryRows(
       `SELECT * FROM ${this.#table} WHERE position IN (
          SELECT position FROM (
            SELECT position, sum(bytes) OVER (ORDER BY position) - bytes AS earlier FROM (
              SELECT position, octet_length(body) AS bytes FROM ${this.#table}
-             WHERE fleet = $1 AND state = 'pending' ORDER BY position LIMIT ${BATCH_MAX}
+             WHERE fleet = $1 ${unlessSkipped} ORDER BY position LIMIT ${BATCH_MAX}
            ) AS oldest
          ) AS summed WHERE earlier < ${BATCH_BYTES}
        ) ORDER BY position`,
     );
   }
 
-  /** Returns the rows, in any state, whose message matches the predicate. */
+  /** Returns the rows whose message matches the predicate. */
   async filter(matches: (message: QueuedMessage) => boolean): Promise<BacklogRow[]> {
     const found: BacklogRow[] = [];
     const page = `SELECT * FROM ${this.#table} WHERE fleet = $1 AND position > $2 ORDER BY position LIMIT ${BATCH_MAX}`;
@@ -147,34 +157,21 @@ export class Backlog {
     if (rows.length > 0) await this.#query(`DELETE FROM ${this.#table} WHERE fleet = $1 AND position IN (${positions})`);
   }
 
-  /** Marks a message as rejected, and keeps it with the error. */
-  async setAside({ position }: BacklogRow, state: Exclude<BacklogState, 'pending'>, error: string): Promise<void> {
-    const sealed = await this.#database.seal(JSON.stringify(error));
-    await this.#query(
-      `UPDATE ${this.#table} SET state = $2, error = $3 WHERE fleet = $1 AND position = $4`,
-      state,
-      sealed,
-      position,
-    );
-  }
-
-  async requeueRefused(): Promise<void> {
-    if (this.exists) await this.#query(`UPDATE ${this.#table} SET state = 'pending' WHERE fleet = $1 AND state = 'refused'`);
-  }
-
   async #queryRows(text: string, ...values: readonly (string | number)[]): Promise<BacklogRow[]> {
-    const open = async <T>(stored: string): Promise<T> => JSON.parse(await this.#database.open(stored)) as T;
-    return (await this.#query<StoredRow>(text, ...values)).map(({ position, state, body, error }) => ({
+    return (await this.#query<StoredRow>(text, ...values)).map(({ position, body }) => ({
       position: Number(position),
-      state,
-      message: () => open(body),
-      error: () => open(error ?? '""'),
+      stored: body,
+      message: () => this.decode(body),
     }));
   }
 
   #query<Row>(text: string, ...values: readonly (string | number)[]): Promise<Row[]> {
     return this.#database.query<Row>(text, [this.#fleet, ...values]);
   }
+}
+
+export function backlogFullError(fleet: string): Error {
+  return new OverloadedError(`${MESSAGES_MAX} messages are queued for the fleet ${fleet}: start it with skein up`);
 }
 
 function idHash(id: string, user?: string): string {
@@ -185,7 +182,7 @@ function idHash(id: string, user?: string): string {
  * Compares the contract and the data. A full type such as `app.event.order.v1` is reduced to its short name, `order`, since
  * clients may use either.
  */
-function hasSameContent(a: QueuedMessage, b: QueuedMessage): boolean {
+export function hasSameContent(a: QueuedMessage, b: QueuedMessage): boolean {
   const text = ({ type, data }: QueuedMessage): string => canonicalJson([type.split('.')[2] ?? type, data as Json]);
   return text(a) === text(b);
 }

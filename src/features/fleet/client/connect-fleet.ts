@@ -48,6 +48,7 @@ export async function connectFleet(options: ConnectOptions = {}): Promise<FleetC
     if (name === undefined) throw new InvalidOptionError('connectFleet: queueWhenDown requires name');
     const { connectQueueing } = await import('../backlog/client.ts');
     const queueing = await connectQueueing({ store, nats, security, fleet: name, home }, timeoutMs);
+    await queueing.prepareTransactions();
     return createFleetClient(queueing.connection, home, queueing, queueing.queue);
   }
   if (store === undefined) {
@@ -55,6 +56,7 @@ export async function connectFleet(options: ConnectOptions = {}): Promise<FleetC
     return createFleetClient(await connectInHome(home, name, timeoutMs, timeoutMs), home);
   }
   const { connectToNodes } = await import('../cluster/fleet-connection.ts');
-  const { connection, queue } = await connectToNodes({ store, nats, security, fleet: name, home }, timeoutMs, timeoutMs);
-  return createFleetClient(connection, home, undefined, queue);
+  const nodes = await connectToNodes({ store, nats, security, fleet: name, home }, timeoutMs, timeoutMs);
+  await nodes.prepareTransactions();
+  return createFleetClient(nodes.connection, home, undefined, nodes.queue);
 }

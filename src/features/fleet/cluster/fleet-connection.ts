@@ -5,6 +5,7 @@
 import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SkeinError } from '../../../core/kernel/index.ts';
+import { checkBacklog, TransactionSender } from '../backlog/in-transaction.ts';
 import { queueInCluster } from '../backlog/postgres.ts';
 import type { PostgresClient } from '../engine/transactions/types.ts';
 import type { QueueInCluster } from '../backlog/queued-message.ts';
@@ -28,7 +29,12 @@ export async function connectToNodes(
   options: ConnectClusterOptions,
   waitMs: number,
   reconnectMs: number,
-): Promise<{ readonly connection: FleetConnection; readonly queue: QueueInCluster; close(): Promise<void> }> {
+): Promise<{
+  readonly connection: FleetConnection;
+  readonly queue: QueueInCluster;
+  prepareTransactions(): Promise<void>;
+  close(): Promise<void>;
+}> {
   const nodes = new AnyNode(options);
   try {
     for (const started = Date.now(); ; await sleep(RETRY_MS)) {
@@ -36,7 +42,12 @@ export async function connectToNodes(
       if (typeof answer !== 'string' && 'error' in answer) throw decodeError(answer.error);
       if (typeof answer !== 'string' && 'value' in answer) {
         const connection = new FleetConnection(answer.value as FleetSummary, (request) => nodes.exchange(request), reconnectMs);
-        return { connection, queue: nodes.queue.bind(nodes), close: () => nodes.close() };
+        return {
+          connection,
+          queue: nodes.queue.bind(nodes),
+          prepareTransactions: () => nodes.prepareTransactions(),
+          close: () => nodes.close(),
+        };
       }
       // A node that has just died is still listed as up. So if any node was listed, keep trying for at least `reconnectMs`, since
       // another node may answer.
@@ -53,6 +64,7 @@ export async function connectToNodes(
 export class AnyNode {
   /** Whether any node was listed as up when the list of nodes was last read. */
   hasFoundNode = false;
+  readonly #transactions = new TransactionSender(() => this.#useBacklog(checkBacklog));
   #options: ConnectClusterOptions;
   #link: Promise<ClusterLink> | null = null;
   #node: string | null = null;
@@ -97,9 +109,19 @@ export class AnyNode {
   }
 
   /** Queues a message in PostgreSQL, where the fleet picks it up once it is running again. It needs no node. */
-  async queue(message: QueuedMessage, transaction?: PostgresClient): Promise<boolean> {
+  queue(message: QueuedMessage, transaction?: PostgresClient): Promise<boolean> {
+    if (transaction !== undefined) return this.#transactions.add(message, transaction);
+    return this.#useBacklog((link) => queueInCluster(link, message));
+  }
+
+  /** Reads what a send in a transaction needs, while the caller's transactions do not yet hold a pooler's connections. */
+  prepareTransactions(): Promise<void> {
+    return this.#transactions.prepare();
+  }
+
+  async #useBacklog<T>(use: (link: ClusterLink) => Promise<T>): Promise<T> {
     try {
-      return await queueInCluster(await this.#acquire(), message, transaction);
+      return await use(await this.#acquire());
     } catch (error) {
       if (!(error instanceof SkeinError && error.code === 'not-running')) throw error;
       // Nothing can be queued before the fleet's first start, which determines whether it is encrypted and where its data may be

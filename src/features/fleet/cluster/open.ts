@@ -15,7 +15,8 @@ import { requireInputContract } from '../engine/client/client.ts';
 import type { Flow } from '../engine/index.ts';
 import type { BackendContext, FleetBackend, StartedFleet } from '../backend.ts';
 import { fileBacklog } from '../backlog/file.ts';
-import { postgresBacklog, queueInCluster } from '../backlog/postgres.ts';
+import { checkBacklog, TransactionSender } from '../backlog/in-transaction.ts';
+import { postgresBacklog } from '../backlog/postgres.ts';
 import { hasTransaction, type QueueInCluster, sendInTransaction } from '../backlog/queued-message.ts';
 import { serveBacklog, type ServedBacklog } from '../backlog/serve.ts';
 import type { Backlog } from '../backlog/table.ts';
@@ -34,6 +35,7 @@ import { answerClient } from './answer-client.ts';
 import { connectCluster } from './client.ts';
 import { type NodeControl, startControl } from './control/start.ts';
 import { refuseEmbeddedFleet } from './embedded-fleet.ts';
+import { FORMAT } from './format.ts';
 import { startHistory } from './history.ts';
 import { recordPath } from './node-record.ts';
 import { limitedMemoryOptions } from '../memory/fleet-memory.ts';
@@ -44,6 +46,7 @@ import { MESH_LEDGER } from './mesh/mesh-ledger.ts';
 import { ClusterMeshLink } from './mesh/mesh-link.ts';
 import type { Node } from './node.ts';
 import { nodeReadiness } from './readiness.ts';
+import { isLive } from './roster.ts';
 import { RestoreGuard } from './users/restore-guard.ts';
 import { type NodeRegions, startRegions } from './regions/start.ts';
 import { encryptedFields } from './security/fields.ts';
@@ -157,10 +160,11 @@ async function startNode(
   const cancelled = Promise.withResolvers<void>();
   const tokens = Promise.withResolvers<StartedFleet['answerToken']>();
   let monitor: ConnectorMonitor | null = null;
+  let servedBacklog: ServedBacklog | null = null;
   const partitions = addPlugin(
     await startPartitions(node, definition, {
       hasTopics: openOptions.topics !== false,
-      connectorGauges: () => monitor?.gauges() ?? [],
+      leaderGauges: () => [...(monitor?.gauges() ?? []), ...(servedBacklog?.gauges() ?? [])],
       memory,
       onEvent: openOptions.onEvent,
       telemetry,
@@ -178,6 +182,7 @@ async function startNode(
 
   const { answerToken, directory, backlog, users } = await startServing(context, services, partitions, mesh, cancelled.resolve);
   tokens.resolve(answerToken);
+  servedBacklog = backlog;
   await startMaintenance(context, partitions, regions);
   const health = exposeHealth(context, services, partitions, () => monitor);
 
@@ -186,7 +191,7 @@ async function startNode(
     answerToken,
     methods: {
       ...flow,
-      send: withTransactions(context, flow.send),
+      send: await withTransactions(context, flow.send),
       ...backlog.methods,
       ...applicationMethods(users.methods, backlog.methods),
       ...tokenMethods(answerToken),
@@ -208,11 +213,13 @@ async function startNode(
 }
 
 /** Adds the option `transaction` to the fleet's `send`. */
-function withTransactions({ definition, node }: NodeContext, send: Flow['send']): Flow['send'] {
+async function withTransactions({ definition, node }: NodeContext, send: Flow['send']): Promise<Flow['send']> {
+  const sender = new TransactionSender(() => checkBacklog(node));
+  await sender.prepare();
   const inputs = new Map([...definition.inputs, ...definition.offers].map((input) => [input.type, input]));
   const queue: QueueInCluster = (message, transaction) => {
     requireInputContract(inputs, message.type).parse(message.data);
-    return queueInCluster(node, message, transaction);
+    return sender.add(message, transaction!);
   };
   return (contract, data, options) =>
     hasTransaction(options) ? (sendInTransaction(contract, data, options, queue) as never) : send(contract, data, options);
@@ -310,6 +317,11 @@ function serveNodeBacklog(
     flow,
     access,
     submit: (input) => partitions.calls.submit(input),
+    async checkNodes() {
+      const earlier = (await node.nodes()).find((one) => isLive(one) && one.format < FORMAT);
+      if (earlier !== undefined)
+        throw new Error(`one was refused, and becomes a dead letter once the node ${earlier.name} is upgraded`);
+    },
     warn: (detail) => node.report('warn', detail),
     stopping: stopping.signal,
     isResponsible,

@@ -13,6 +13,7 @@ import type { Flow } from '../engine/index.ts';
 import { localMessageAccess } from '../engine/open.ts';
 import type { BackendContext, FleetBackend } from '../backend.ts';
 import { fileBacklog } from '../backlog/file.ts';
+import { createChosenIdSender } from '../backlog/send.ts';
 import { serveBacklog } from '../backlog/serve.ts';
 import { recordPath } from '../cluster/node-record.ts';
 import { CLUSTER_RULES } from '../cluster/options.ts';
@@ -125,6 +126,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
         mesh,
         shards,
         approvalSeed: () => answerToken({ op: 'approval-seed' }),
+        sendQueued: createChosenIdSender(definition, async (input) => (await host.client).submit(input)),
         warn,
         hasTopics: openOptions.topics !== false,
       });
@@ -178,7 +180,9 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       await shard.serveOffers();
       for (const timetable of definition.timetables) void runTimetable(flow, timetable, stopping.signal);
       void host.schedules.run(await host.client, directory, stopping.signal);
-      await (await backlog).start();
+      const servedBacklog = await backlog;
+      telemetry.gauges(() => servedBacklog.gauges());
+      await servedBacklog.start();
       return {
         answerToken,
         methods: {

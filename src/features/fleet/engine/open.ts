@@ -15,11 +15,13 @@ import { callAt } from '../../../runtime/embedded/clock.ts';
 import { fileBlobs } from '../../../runtime/embedded/blobs.ts';
 import { Metrics } from '../../../runtime/embedded/metrics.ts';
 import { type ApprovalOptions, setUpApprovals } from './approvals/approval-setup.ts';
+import { askFlow } from './ask.ts';
 import type { FlowClient } from './client/client.ts';
 import { FLOW_ACTOR, WHOLE } from './core/index.ts';
 import { describeFlow, type FlowEngine, type FlowInternals, guarded } from './definition/description.ts';
 import type { Drained, DrainOptions, Flow, FlowOptions, ResultOptions, RetryOptions } from './flow.ts';
 import { FLOW_REALM } from './inspection/inspect.ts';
+import { StallWatch } from './inspection/stall-watch.ts';
 import type { MessageAccess } from './client/message-access.ts';
 import { messageMethods } from './client/message-methods.ts';
 import { aTimeout, newId, resultWithin } from './client/real-time.ts';
@@ -72,6 +74,8 @@ export async function openEngine(options: FlowOptions, internals: FlowInternals 
   let host: OpenHost | null = null;
   const withHost = <T>(use: (open: OpenHost) => Promise<T>): Promise<T> =>
     host === null ? opening.promise.then(use) : use(host);
+  const stalls = new StallWatch(() => withHost(async (open) => askFlow(open, { ask: 'stalls' })));
+  metrics.gauges(() => stalls.gauges());
 
   const blobs = backend?.blobs ?? fileBlobs(join(home, 'hosts', basename(address), 'blobs'));
   const engine = description.connect(

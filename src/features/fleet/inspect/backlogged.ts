@@ -10,7 +10,5 @@ import type { ClusterClient } from '../cluster/client.ts';
 export async function explainBacklogged(place: string | ClusterClient, fleet: string, id: string): Promise<string | null> {
   const row = await (typeof place === 'string' ? fileBacklog(place, fleet) : await postgresBacklog(place)).find(id);
   if (row === null) return null;
-  const state =
-    row.state === 'pending' ? 'and waits for it to be started with skein up' : `and was refused: ${await row.error()}`;
-  return `message ${id} has no history: it was queued while the fleet ${fleet} was down, ${state}`;
+  return `message ${id} has no history: it was queued while the fleet ${fleet} was down, and waits for it to be started with skein up`;
 }

@@ -82,6 +82,7 @@ export class Forwarder {
         await sleep(backoffMs(failures, PAUSE_MS_MIN, PAUSE_MS_MAX), undefined, { signal: this.#ended }).catch(() => {});
       }
     }
+    this.#link.delays.end(stream);
     stream.isRunning = false;
   }
 
@@ -95,6 +96,9 @@ export class Forwarder {
     stream.hasNews = false;
     const batch = await askFlow(host, { ask: 'transfers', to, after: before.upTo });
     const isEmpty = batch.transfers.length === 0;
+    // A destination takes transfers even at a full queue, so any that are outstanding are delayed.
+    if (isEmpty) this.#link.delays.end(stream);
+    else this.#link.delays.begin(stream, to);
     if (isEmpty && before.congested.length === 0) return true;
     // A partition in another region may use another database, so first copy the blobs that the batch refers to.
     if (this.#link.crossesRegions(this.#from, to)) {
@@ -105,6 +109,7 @@ export class Forwarder {
       ? { upTo: before.upTo, congested: await askFlow(destination, { ask: 'congested' }) }
       : await this.#link.requestUntilAnswered(to, { op: 'transfer', from: this.#from, ...batch }, this.#ended);
     stream.hasNews ||= !isEmpty;
+    if (upTo > before.upTo) this.#link.delays.end(stream);
     if (problem !== undefined) this.#link.reportDelay(to, problem);
     if (upTo === before.upTo && congested.join() === before.congested.join()) return false;
     stream.receipt = { upTo, congested };

@@ -9,6 +9,7 @@ import { ClosedError, SkeinError, type AnswerTo } from '../../../core/kernel/ind
 import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
 import { partitionHost } from '../names.ts';
 import { decodeError } from '../client/wire.ts';
+import { PartitionDelays } from './delays.ts';
 import type { PartitionAnswer, PartitionRequest, PartitionRequests } from './requests.ts';
 
 const RETRY_MS = 50;
@@ -32,6 +33,7 @@ export interface LinkOptions {
 }
 
 export class PartitionLink {
+  readonly delays: PartitionDelays = new PartitionDelays();
   readonly #options: LinkOptions;
   readonly #closed = new AbortController();
   /** When a delay was last reported, by partition. */
@@ -110,17 +112,23 @@ export class PartitionLink {
    */
   async #repeat<T>(partition: number, request: PartitionRequest, signal: AbortSignal, onLate: (why: string) => void): Promise<T> {
     const asked = { verb: 'partition', token: randomUUID(), request };
-    for (let lastSeen = performance.now(); ;) {
-      signal.throwIfAborted();
-      const answer = await this.#ask(partition, asked, signal);
-      if ('value' in answer) return answer.value as T;
-      if ('error' in answer) throw decodeError(answer.error);
-      if ('pending' in answer) {
-        lastSeen = performance.now();
-      } else {
-        if (performance.now() - lastSeen >= this.#options.patienceMs) onLate(answer.again);
-        await sleep(RETRY_MS);
+    try {
+      for (let lastSeen = performance.now(); ;) {
+        signal.throwIfAborted();
+        const answer = await this.#ask(partition, asked, signal);
+        if ('value' in answer) return answer.value as T;
+        if ('error' in answer) throw decodeError(answer.error);
+        if ('pending' in answer) {
+          lastSeen = performance.now();
+          this.delays.end(asked);
+        } else {
+          this.delays.begin(asked, partition);
+          if (performance.now() - lastSeen >= this.#options.patienceMs) onLate(answer.again);
+          await sleep(RETRY_MS);
+        }
       }
+    } finally {
+      this.delays.end(asked);
     }
   }
 

@@ -7,6 +7,7 @@ import { dirname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import { hostAddress } from '../../../platform/host-address.ts';
+import { createChosenIdSender } from '../backlog/send.ts';
 import { CrashIsolation } from '../cluster/crash-isolation.ts';
 import { RunningSteps } from '../engine/operations/running-steps.ts';
 import type { OpenHost } from '../../../platform/open-host.ts';
@@ -57,7 +58,7 @@ export interface PartitionServices {
   /** No handler and no schedule runs until it resolves. */
   readonly pausedUntil?: Promise<void> | undefined;
   /** The first partition reports them, so that its host evaluates their alert rules. */
-  readonly connectorGauges?: Parameters<Metrics['gauges']>[0];
+  readonly leaderGauges?: Parameters<Metrics['gauges']>[0];
   /** Aborted when the node begins to stop. */
   readonly stopping: AbortSignal;
   /**
@@ -147,6 +148,7 @@ export async function startPartitions(
       cluster: node.fleet.id,
       mesh: services.mesh,
       approvalSeed: services.approvalSeed,
+      sendQueued: createChosenIdSender(definition, (input) => router.calls.submit(input)),
       hasTopics: services.hasTopics === true,
       warn: (detail) => process.emitWarning(`the fleet ${fleet}: ${detail}`, 'SkeinWarning'),
       partition,
@@ -182,9 +184,24 @@ export async function startPartitions(
     }
   });
 
+  // A partition without a node delays its own messages too.
+  const unowned: object[] = [];
+  function* delayGauges(): Iterable<readonly [name: string, value: number]> {
+    for (const number of link.all) {
+      const isOwned = node.view.owners.some((one) => one.host === partitionHost(fleet, number) && one.node !== null);
+      if (isOwned) link.delays.end((unowned[number] ??= {}));
+      else link.delays.begin((unowned[number] ??= {}), number);
+    }
+    for (const [number, ms] of link.delays.longest()) {
+      if (ms >= 1000) yield [`skein_flow_undelivered_seconds{to="${partitionHost(fleet, number)}"}`, Math.floor(ms / 1000)];
+    }
+  }
+
   const open = async (number: number, lease: HostLease): Promise<HeldHost> => {
     const metrics = new Metrics();
-    if (number === 0 && services.connectorGauges !== undefined) metrics.gauges(services.connectorGauges);
+    if (number === 0 && services.leaderGauges !== undefined) metrics.gauges(services.leaderGauges);
+    // The delays are the node's. Only hosts evaluate alert rules, so its lowest partition reports them.
+    metrics.gauges(() => (number === Math.min(...partitionByMetrics.values()) ? delayGauges() : []));
     if (!lease.lost.aborted) partitionByMetrics.set(metrics, number);
     lease.lost.addEventListener('abort', () => partitionByMetrics.delete(metrics), { once: true });
     const own = memory.ofPartition(partitionHost(fleet, number));

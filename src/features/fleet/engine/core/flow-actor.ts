@@ -63,6 +63,7 @@ import { makeReceipt } from './receipt.ts';
 import { COLD_KEY_TABLE, COLD_RETAINED_TABLE, RETAINED_TABLE } from './retention/retained.ts';
 import { HandlerRuns } from './handlers/runs.ts';
 import { SAMPLE_TABLE, SERIES_TABLE } from './reports/series.ts';
+import { findStalls, type Stall } from './reports/stalls.ts';
 import { SPENDING_HEAD_TABLE, SPENDING_TABLE, USER_SPENDING_TABLE } from './limits/spending.ts';
 import { SPAN_TABLE, SPAN_TIMER, WANT_TABLE } from './partitions/spans.ts';
 import type { FlowMessage } from './handlers/run-payload.ts';
@@ -129,6 +130,7 @@ export interface FlowQueries {
   transfers(question: { to: number; after: number }): TransferBatch;
   streams(): StreamTotals;
   congested(): readonly string[];
+  stalls(): readonly Stall[];
 }
 
 export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<FlowQueries>> {
@@ -311,6 +313,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
         (this.#work.waits.isOpen(id) || this.#work.recovery.retained.hasDeadLetterFor(id)),
       transfers: ({ to, after }) => partition!.streams.batch(to, after),
       congested: () => this.#work.congested,
+      stalls: () => findStalls(this.#work, (queue) => this.#runs.mayStart(queue)),
       streams: () => partition!.streams.totals,
       status: () =>
         buildFlowStatus(this.#outline, {

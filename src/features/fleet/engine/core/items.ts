@@ -246,6 +246,8 @@ export class Item {
   declare hasWaitingCall?: boolean;
   /** The error of a step without retry options that has failed in its current run. */
   declare stepError?: string | undefined;
+  /** When it first and last failed since an operation succeeded, in host time. */
+  declare failing?: { readonly first: Millis; readonly latest: Millis } | undefined;
 
   constructor(id: Id, record: ItemRecord, key = `${record.agent}/${id}`) {
     this.key = key;

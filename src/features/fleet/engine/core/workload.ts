@@ -438,6 +438,7 @@ export class Workload implements Lifecycle {
   #append(item: Item, entry: StepEntry, out: Effects): void {
     this.items.append(item, entry, out);
     if (entry.is === 'ended' && entry.error === undefined && item.recentFailures > 0) item.discountFailures();
+    if (entry.is === 'ended' && entry.error === undefined && item.failing !== undefined) item.failing = undefined;
     if (entry.is === 'ended' && item.record.running && item.record.crashes !== undefined) this.suspects.clear(item);
     if (entry.is === 'ended' || entry.is === 'due') this.wake(item);
   }

@@ -98,7 +98,9 @@ export class FailedAttempts {
 }
 
 /** Adds a failed attempt to the item's record. Only the first and the latest attempts keep their details. */
-function listFailure({ record }: Item, failure: FailedAttempt): void {
+function listFailure(item: Item, failure: FailedAttempt): void {
+  const { record } = item;
+  item.failing = { first: item.failing?.first ?? failure.at, latest: failure.at };
   const tries = [...record.tries, failure];
   const agedIndex = tries.length - 1 - TRIES_DETAILED;
   if (agedIndex >= TRIES_DETAILED / 2) tries[agedIndex] = { ...tries[agedIndex]!, detail: '' };

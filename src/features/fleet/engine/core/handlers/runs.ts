@@ -135,6 +135,7 @@ export class HandlerRuns {
     for (const queue of lines.values()) {
       const isPaused = this.budgets.isPaused(queue.agent.name, now, out);
       const { name, perKey, instances } = queue.agent;
+      queue.isOverBudget = isPaused;
       const hasPermit = (perKey ?? instances) && ((key: string): boolean => keyLimits.acquire(items.get(key)!, now, out));
       if (!isIsolating) {
         for (let key; (key = queue.begin(now, isPaused || this.#isHeldBack(queue), hasPermit)) !== null;) {
@@ -147,6 +148,11 @@ export class HandlerRuns {
       if (wakesAt > 0) out.timer(queue.agent.name, wakesAt);
     }
     if (this.budgets.hasChanged) out.timer(BUDGET_CHECK_TIMER, now);
+  }
+
+  /** Whether nothing outside its queue keeps the agent from starting handlers. */
+  mayStart(queue: AgentQueue): boolean {
+    return !this.isStopped && !queue.isOverBudget && this.#workload.suspects.isEmpty && !this.#isHeldBack(queue);
   }
 
   /**

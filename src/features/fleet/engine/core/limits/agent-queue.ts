@@ -61,6 +61,8 @@ export class AgentQueue {
   #limitedUntil = 0;
   /** While a halt blocks the agent: the length of the pause before one message is tried again. Otherwise 0. */
   #haltedMs = 0;
+  /** Whether the shared limits refused the last request. */
+  #isLimitedByNode = false;
   size = 0;
   /** The number of items that wait for a timer, a signal, a call or an approval. They do not count towards a full queue. */
   suspended = 0;
@@ -68,6 +70,8 @@ export class AgentQueue {
   overBudget = 0;
   /** The number of running items with a step whose earlier attempt has not stopped. */
   overrun = 0;
+  /** Whether an exhausted budget paused the agent when handlers were last started. */
+  isOverBudget = false;
 
   constructor(agent: FlowAgent, shared?: SharedLimits) {
     this.agent = agent;
@@ -85,6 +89,16 @@ export class AgentQueue {
    */
   get isCongested(): boolean {
     return this.size - this.suspended >= this.agent.waitingMax && this.running + this.#ready.size + this.#resumed.size > 0;
+  }
+
+  get isHalted(): boolean {
+    return this.#haltedMs > 0;
+  }
+
+  /** Whether items are ready and none runs, although no limit of the queue explains that. */
+  get isIdleWithWork(): boolean {
+    const isLimited = this.#isLimitedByNode || this.agent.rateLimit !== undefined || this.breaker.isOpen;
+    return !isLimited && this.running === 0 && this.#ready.size + this.#resumed.size + this.#compensations.size > 0;
   }
 
   isRunning(key: string): boolean {
@@ -225,6 +239,7 @@ export class AgentQueue {
   #takeLimits(key: string, permit: number, now: number, isResumed: boolean): boolean {
     const isAllowedByNode =
       this.#shared?.take(this.agent, this.running, isResumed, now, this.#priorities.get(key) ?? 0) !== false;
+    this.#isLimitedByNode = !isAllowedByNode;
     const waitMs = !isAllowedByNode || isResumed ? 0 : (this.rate?.take(now) ?? 0);
     if (waitMs > 0) this.#limitedUntil = now + waitMs;
     if (isAllowedByNode && waitMs === 0) return true;
