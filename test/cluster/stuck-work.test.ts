@@ -65,6 +65,25 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, stuck work', { timeout: 
     await Promise.all([check(embeddedPlace()), check(clusterPlace(await servers.create({ partitions: 2, leaseMs: 60_000 })))]);
   });
 
+  it.each(['freeze', 'halt'])('does not count the time of a %s, and makes no dead letter of a queued message', async (level) => {
+    const [Order, Bill] = [contract('order'), contract('bill')];
+    const take = agent('take', { offers: [Order] }, ({ key }, ctx) => ctx.call(Bill, { key: `for ${key}` }));
+    const shop = () => fleet({ name: 'shop', agents: [take, agent('bill', { offers: [Bill] }, ({ key }) => key)] });
+    const place = clusterPlace(await servers.create({ partitions: 2, leaseMs: 60_000 }));
+    await (await place.open(shop())).close();
+    const client = await place.connect({ name: 'shop', queueWhenDown: true });
+    const keys = ['a', 'b', 'c', 'd', 'e', 'f'];
+    for (const key of keys) await client.send(Order, { key }, { id: key });
+    expect(await runCli([level, '--reason', 'test', ...place.flags])).toMatchObject({ code: 0 });
+
+    const app = await place.open(shop());
+    for (let n = 0; n < 4; n++) {
+      await sleep(2100);
+      expect(await app.metrics()).not.toMatch(/(stalled|undelivered)_seconds/);
+    }
+    expect(await app.deadLetters()).toEqual([]);
+  });
+
   it('raises an alert while messages cannot be delivered', async () => {
     const [Order, Bill] = [contract('order'), defineContract('bill', Type.Object({ to: Type.String() }), { orderingKey: 'to' })];
     const bills = [];

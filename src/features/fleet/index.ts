@@ -100,6 +100,7 @@ export { loadValue, previewValue, withoutEncrypted } from './inspect/values.ts';
 export { MessageClient, type MessageState } from './client/message-client.ts';
 export type { FlagStatus } from './flags/control.ts';
 export { REQUEST_ENDED, unlessAborted, withTimeLimit } from './client/abort.ts';
+export { fileBacklog } from './backlog/file.ts';
 export { connectQueueing, type QueueingConnection } from './backlog/client.ts';
 export { remoteAccess } from './client/remote-access.ts';
 export { type MessageProof, proveMessage } from './inspect/proof.ts';

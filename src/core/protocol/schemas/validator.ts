@@ -32,8 +32,8 @@ export interface Validator<T = unknown, I = never> {
    */
   parse(this: void, value: unknown, what?: string): T;
   /**
-   * @internal The value wraps an output that the flow has already accepted. So `parse` alone limits its size, and it does not
-   * wait for room in the queues.
+   * @internal The value wraps an output or a queued message that was already accepted. So `parse` alone limits its size, and it
+   * does not wait for room in the queues.
    */
   readonly wrapsOutput?: true;
   /** Carries the type `I`. It does not exist at run time. */
