@@ -4,6 +4,7 @@ import type { TraceContext } from '../../core/ports/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import type { Retention } from '../../runtime/embedded/store/pruning/retention.ts';
 import type { Agent, ApprovalRequest, FeatureFlag, Flow, FlowReplayed } from './engine/index.ts';
+import type { HolderState } from './engine/core/leases.ts';
 import type { FlowInternals } from './engine/definition/description.ts';
 import type { FlowEvent, FlowStatus, Layout } from './engine/core/index.ts';
 import type { ReplayFlowOptions } from './engine/testing/replay.ts';
@@ -235,6 +236,8 @@ export interface ShardProbe {
   readState(agent: Agent['plan'], key: string): Promise<unknown>;
   /** Whether the message with this id has neither completed nor failed, and was not cancelled. */
   isOpen(id: string): Promise<boolean>;
+  /** Whether the item `key` still has a lease. The answer is empty if the partition's node does not know that query. */
+  readHolder(partition: number, key: string, token: string): Promise<HolderState | null | undefined>;
 }
 
 /**

@@ -114,18 +114,18 @@ export function sharedStateTests(newPlace) {
     expect(await app.result(id)).toMatchObject({ value: { status: 'down' }, version: 2 });
   });
 
-  it('erases an entity that only one user wrote, and reports one that others wrote too', async () => {
+  it('erases the entity of a user although others wrote it too, and reports one that stays', async () => {
     const Note = defineContract('note', Type.Object({ user: Type.String(), service: Type.String() }), { user: 'user' });
     const writer = agent('writer', { offers: [Note] }, ({ user, service }, ctx) =>
       Service.publish(ctx, service, { status: user }),
     );
     const app = await open([Service, writer]);
-    await app.call(Note, { user: 'ann', service: 'api' });
-    for (const user of ['bob', 'ann']) await app.call(Note, { user, service: 'web' });
+    for (const service of ['ann', 'api']) for (const user of ['ann', 'bob']) await app.call(Note, { user, service });
 
     const { unreached } = await app.forgetUser('ann');
 
-    expect((await publish(app)).value).toBeNull();
+    expect((await app.call(Service.Delta, { entity: 'ann' })).value).toBeNull();
+    expect((await publish(app)).value).toEqual({ status: 'bob' });
     expect(JSON.stringify(unreached)).toContain('entity-service');
   });
 

@@ -37,6 +37,8 @@ import { NodeLimits } from './node-limits.ts';
 import { type OpenPartition, openPartition, toFlowPlan } from './open.ts';
 import { FleetRouter, type RoutedMethods } from './router.ts';
 import { mergeStatus } from './status.ts';
+import { askFlow } from '../engine/ask.ts';
+import { partitionActors } from './requests.ts';
 import { isOpenMessage } from '../shards/probe.ts';
 import { FleetTables } from './tables.ts';
 
@@ -132,6 +134,11 @@ export async function startPartitions(
     home: node.home,
     layout,
     readState: (agent, key) => router.readState(agent, key),
+    readHolder: (number, key, token) =>
+      askFlow(
+        partitionActors((request) => link.requestUntilAnswered(number, request, link.closed)),
+        { ask: 'lease-holder', key, token },
+      ),
     isOpen: async (id) => (await router.access.parts(id)).some(isOpenMessage),
     status: (number, signal) =>
       node.view.owners.some((one) => one.host === partitionHost(fleet, number) && one.node === null)

@@ -17,8 +17,7 @@ import {
   withUser,
 } from '../engine/core/index.ts';
 import { findEnvelope } from '../users/ownership.ts';
-import { storedOutline } from '../users/partition-eraser.ts';
-import { scanRecords, stateRecordOwner } from '../users/user-data.ts';
+import { scanRecords, stateRecordOwner, storedOutline } from '../users/user-data.ts';
 import type { ExpiringPartition } from './partition.ts';
 import { hasThreads } from '../engine/core/threads.ts';
 import { statelessThreads, threadViews } from './idle-threads.ts';

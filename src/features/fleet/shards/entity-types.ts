@@ -45,8 +45,11 @@ export interface Entity<T = unknown> extends Agent<readonly [], readonly Contrac
   /** Replaces the given fields, or deletes the entity if `changes` is null. Fails if the result does not match the schema. */
   publish(ctx: EntityContext, id: string, changes: Partial<T> | null): Promise<EntitySnapshot<T>>;
   /**
-   * Runs `work` while no other message holds the entity's lease. If one does, it resolves with null at once. The lease ends when
-   * `work` returns. If the message fails or is cancelled instead, it ends once `ttl` has passed (default: five minutes).
+   * Runs `work` while no other call holds the entity's lease. If one does, even of the same message, it resolves with null at once.
+   * The lease ends when `work` returns, the handler catches its error, or the message completes or is cancelled. If the message
+   * becomes a dead letter, it ends once `ttl` has passed (default: five minutes).
+   *
+   * @throws NonRetryableError if it is called inside the `work` of a lease of the same entity.
    */
   lease<R>(
     ctx: EntityContext,

@@ -11,7 +11,7 @@ export function isOpenMessage({ state }: { readonly state: MessagePhase }): bool
 
 /** Creates the probe of a fleet with a single host. */
 export function localProbe(
-  withClient: <T>(use: (client: Pick<FlowClient, 'status' | 'readStates' | 'access'>) => Promise<T>) => Promise<T>,
+  withClient: <T>(use: (client: Pick<FlowClient, 'status' | 'readStates' | 'readHolder' | 'access'>) => Promise<T>) => Promise<T>,
 ): ShardProbe {
   return {
     status: () => withClient((client) => client.status()),
@@ -19,6 +19,7 @@ export function localProbe(
       const { owner } = stateOwner(name, canonicalJson(key));
       return (await withClient((client) => client.readStates(statePrefix(owner)))).get(owner) ?? null;
     },
+    readHolder: (_, key, token) => withClient((client) => client.readHolder(key, token)),
     isOpen: async (id) => (await withClient((client) => client.access.parts(id))).some(isOpenMessage),
   };
 }

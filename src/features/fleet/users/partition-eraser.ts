@@ -35,7 +35,10 @@ import {
   userPrefix,
   writersPrefix,
 } from '../engine/core/index.ts';
-import type { StoredOutline } from '../inspect/source.ts';
+import { readState } from '../engine/storage/state-text.ts';
+import { decodeValue } from '../engine/storage/values.ts';
+import { parseRecordValue } from '../../../core/ports/tables.ts';
+import type { EntityState } from '../shards/entity-state.ts';
 import type { Ending } from '../engine/core/handlers/steps.ts';
 import { ERASURE_PREFIX, parseErasureKey, signalFieldKey, tracePrefix } from '../engine/core/retention/user-index.ts';
 import { learnEntries } from '../../../migrations/features/fleet/users/learned.ts';
@@ -45,7 +48,7 @@ import { mergeTraces, NO_TRACES } from './signals.ts';
 import { findMessageTable, MESSAGE_TABLES, OPEN_TABLES } from './tables.ts';
 import { readTraces, searchTraces, traceKeys } from './traces.ts';
 import type { ErasureNote, PartitionTask, Subject, Erased, Stopped, PartitionTasks } from './types.ts';
-import { readLinks, scanRecords, UNINDEXED, UserData } from './user-data.ts';
+import { type FoundState, readLinks, scanRecords, storedOutline, UNINDEXED, UserData } from './user-data.ts';
 import { findChatStates, listDeletedChats, performThreadTask } from './delete-thread.ts';
 
 const BATCH = 1000; // the most records, rows or entries in one commit
@@ -105,11 +108,6 @@ export async function performTask<Name extends keyof PartitionTasks>(
       return (await eraserFor({ ...subject, traces: mergeTraces([traces, found]) })).erase(removed);
     },
   });
-}
-
-export async function storedOutline(store: Pick<ErasableStore, 'records'>): Promise<StoredOutline | null> {
-  const [record] = await store.records({ room: FLOW_ACTOR, table: 'outline', keys: [FLOW_ACTOR] });
-  return record === undefined ? null : (JSON.parse(record.value) as StoredOutline);
 }
 
 class PartitionEraser {
@@ -278,7 +276,10 @@ class PartitionEraser {
     const own = states.filter((_, i) => isOwn[i]);
     for (const { value } of own.flatMap(({ parts }) => parts)) this.#noteBlobs(value);
     let remainingOwners = own.map(({ owner }) => owner);
-    for (const batch of batches(remainingOwners, 100)) await this.#writer.apply({ do: 'erase', user, states: batch });
+    for (const batch of batches(own, 100)) {
+      const entityVersions = await this.#readEntityVersions(batch);
+      await this.#writer.apply({ do: 'erase', user, states: batch.map(({ owner }) => owner), entityVersions });
+    }
     for (let polls = 0; remainingOwners.length > 0 && polls < STATE_POLLS; polls++) {
       await sleep(polls);
       const stored = await Promise.all(
@@ -298,7 +299,26 @@ class PartitionEraser {
         this.#unreached.add(`${what} was also written by messages of others, so it and their history may quote the user`);
       }
     }
+    for (const [index, { owner }] of states.entries()) {
+      if (isOwn[index] === true || (await this.#data.isShared(hashStateOwner(owner)))) continue;
+      this.#unreached.add(
+        `an entity of the agent ${stateAgent(owner)} is not the user's own and stays, so it and its events may quote them`,
+      );
+    }
     return own.length - remainingOwners.length;
+  }
+
+  /** The versions of the entities among these states that have a value, by owner. */
+  async #readEntityVersions(states: readonly FoundState[]): Promise<Record<string, number>> {
+    const versions: Record<string, number> = {};
+    for (const { owner, parts } of states) {
+      if (!(await this.#data.isEntity(owner))) continue;
+      const stored = parts.map(({ value }) => parseRecordValue(STATE_TABLE, value));
+      const { text } = await readState(this.#store.blobs, stored, 'an entity of the user');
+      const state = decodeValue(JSON.parse(text ?? 'null') as Json) as EntityState | null;
+      if (state?.fields != null) versions[owner] = state.version;
+    }
+    return versions;
   }
 
   /**

@@ -153,7 +153,9 @@ async function exportStates(store: ErasableStore, data: UserData): Promise<Pick<
   for (const state of await data.states()) {
     const { owner, parts } = state;
     if (!(await data.isOwnState(state))) {
-      unreached.push(`a state of the agent ${owner.split('/')[0]} is left out, because messages of others have written it too`);
+      unreached.push(
+        `a state of the agent ${owner.split('/')[0]} is left out, because it is an entity, or messages of others have written it too`,
+      );
     } else {
       const { text } = await readState(
         store.blobs,

@@ -2,32 +2,37 @@
  * Erases and exports the users of an embedded fleet that is not running, directly in its files. A user's open messages are
  * cancelled at the fleet's next start.
  */
+import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { DEAD_INDEX_TABLE, DEAD_TABLE, HOST_ACTOR } from '../../../core/contracts/host.ts';
 import { fleet as shards } from '../../../core/contracts/index.ts';
-import { SkeinError, type AnswerTo } from '../../../core/kernel/index.ts';
+import { canonicalJson, type Id, SkeinError, type AnswerTo } from '../../../core/kernel/index.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
+import { hostAddress } from '../../../platform/host-address.ts';
 import { namesIn } from '../../../runtime/embedded/paths.ts';
 import { witnessPath } from '../../../runtime/embedded/places.ts';
 import { sqliteErasable } from '../../../runtime/embedded/store/erasable.ts';
 import { type ClosedStore, withClosedStore } from '../../../runtime/embedded/store/pruning/prune-closed.ts';
 import { EmptyStoreError, queryStore } from '../../../runtime/embedded/store/reading.ts';
 import { COLD_KEY_TABLE, type ErasureRequest, FLOW_ACTOR, PARTS_MAX, STATE_TABLE, USER_TABLE } from '../engine/core/index.ts';
+import { erasureNotice } from '../engine/core/entities.ts';
+import { encodeMessageRecord, ITEM_TABLE, PAYLOAD_TABLE } from '../engine/core/items.ts';
 import { stateKey } from '../engine/core/state.ts';
 import { capabilityOf } from '../../shards/index.ts';
 import { fileBacklog } from '../backlog/file.ts';
 import { connectInHome } from '../client/connection.ts';
 import type { StoredOutline } from '../inspect/source.ts';
 import { FleetMemory, WITHOUT_MODELS } from '../memory/fleet-memory.ts';
-import { partitionDirectory, shardName } from '../names.ts';
+import { partitionDirectory, partitionHost, shardName } from '../names.ts';
 import { performFleetTask, repeatErasures } from './erase.ts';
 import { askRemoteFleet, type ServedUsers, userMethods } from './methods.ts';
 import { performNodeTask } from './node-data.ts';
 import { readRepeatable } from './erasure-file.ts';
 import { KeyFile } from '../keys/key-file.ts';
 import { missingRevocationRows } from './revocations.ts';
-import { type PartitionWriter, performTask, storedOutline } from './partition-eraser.ts';
+import { type PartitionWriter, performTask } from './partition-eraser.ts';
+import { storedOutline } from './user-data.ts';
 import type { FleetTask, Holders, Offerers, RevocationNote, FleetTasks } from './types.ts';
 
 /** The version of the flow actor's record format. */
@@ -126,7 +131,7 @@ function withHolders<T>(home: string, fleet: string, use: (holders: Holders) => 
   const path = join(directory, 'store.db');
   return withClosedStore(path, { path: witnessPath(home), name: `host/flow/${fleet}` }, async (closed) => {
     const store = sqliteErasable(path, closed.store);
-    const writer = closedStoreWriter(closed);
+    const writer = closedStoreWriter(closed, hostAddress('flow', partitionHost(fleet, 0)));
     const memory = new FleetMemory(home, fleet, WITHOUT_MODELS);
     try {
       return await use({
@@ -156,7 +161,7 @@ function withHolders<T>(home: string, fleet: string, use: (holders: Holders) => 
  * Commits an erasure's changes directly to the store, in place of the flow actor. A write of null deletes a record. `stops` names
  * the tables of unfinished work that it may delete from, and a `mark` is a record of the erasure's progress.
  */
-function closedStoreWriter({ commit }: ClosedStore): PartitionWriter {
+function closedStoreWriter({ commit }: ClosedStore, address: string): PartitionWriter {
   const write = (table: string, key: string, value: string | null = null, room = FLOW_ACTOR): RecordWrite => ({
     room,
     table,
@@ -171,13 +176,29 @@ function closedStoreWriter({ commit }: ClosedStore): PartitionWriter {
         [DEAD_TABLE, DEAD_INDEX_TABLE].map((table) => write(table, key, null, HOST_ACTOR)),
         [{ kind: 'decision', body: { letter: key, done: 'dropped', by: 'an erasure' } }],
       ),
-    apply({ records = [], states = [], mark, entry }: ErasureRequest) {
+    apply({ records = [], states = [], entityVersions = {}, mark, entry }: ErasureRequest) {
       const parts = states.flatMap((owner) =>
         Array.from({ length: PARTS_MAX }, (_, index) => write(STATE_TABLE, stateKey(owner, index))),
       );
+      // The entity's agent finds these in its queue at the next start.
+      const notices = Object.entries(entityVersions).flatMap(([owner, version]) => {
+        const id = `${randomBytes(15).toString('hex')}00` as Id;
+        const { agent, message } = erasureNotice(owner, version, address, id, Date.now());
+        const fields = {
+          agent,
+          type: message.type,
+          correlation: id,
+          at: message.time,
+          orderingKey: owner.slice(agent.length + 1),
+        };
+        return [
+          write(ITEM_TABLE, `${agent}/${id}`, canonicalJson(fields)),
+          write(PAYLOAD_TABLE, `${agent}/${id}`, canonicalJson(encodeMessageRecord(message))),
+        ];
+      });
       const marks = mark === undefined ? [] : [write(USER_TABLE, mark, 'true')];
       return commit(
-        [...records.map(([table, key]) => write(table, key)), ...parts, ...marks],
+        [...records.map(([table, key]) => write(table, key)), ...parts, ...notices, ...marks],
         entry === undefined ? [] : [entry],
       );
     },

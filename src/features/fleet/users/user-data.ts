@@ -30,6 +30,8 @@ import type { JournalRow } from '../../../runtime/embedded/store/history/journal
 import { unpackWrites } from '../../../runtime/embedded/store/packing.ts';
 import { recordPages } from '../../../runtime/embedded/pages.ts';
 import type { LinkKind } from '../engine/core/retention/user-index.ts';
+import { entityRequestType } from '../engine/core/entities.ts';
+import type { StoredOutline } from '../inspect/source.ts';
 import { findEnvelope, FEW_IDS, idsOfContent, idsOfEntry, mentionTest } from './ownership.ts';
 import { findSignal, NO_TRACES, SignalOwners } from './signals.ts';
 import { USER_KEYED_TABLES } from './tables.ts';
@@ -61,6 +63,11 @@ export async function* scanRecords(store: ErasableStore, [room, table]: TableNam
   for await (const page of recordPages(PAGE, (range) => store.records({ room, table, prefix, ...range }))) yield* page;
 }
 
+export async function storedOutline(store: Pick<ErasableStore, 'records'>): Promise<StoredOutline | null> {
+  const [record] = await store.records({ room: FLOW_ACTOR, table: 'outline', keys: [FLOW_ACTOR] });
+  return record === undefined ? null : (JSON.parse(record.value) as StoredOutline);
+}
+
 export async function readLinks(store: ErasableStore, user: string): Promise<Links> {
   const links: Record<LinkKind, string[]> = { message: [], cause: [], state: [], agent: [] };
   for await (const { key } of scanRecords(store, [FLOW_ACTOR, USER_TABLE], userPrefix(user))) {
@@ -88,6 +95,7 @@ export class UserData {
   /** Caches, by owner, whether a state is linked to the user. */
   readonly #isLinked = new Map<string, boolean>();
   readonly #relevantIds: Set<string>;
+  #outline: Promise<StoredOutline | null> | undefined;
 
   /** `fields` maps a contract type to the field that names the user. */
   constructor(store: ErasableStore, subject: Subject, fields: Readonly<Record<string, string>>) {
@@ -154,7 +162,15 @@ export class UserData {
   }
 
   async isOwnState({ owner }: FoundState): Promise<boolean> {
-    return isKeyedByUser(owner, this.#subject.user) || !(await this.isShared(hashStateOwner(owner)));
+    if (isKeyedByUser(owner, this.#subject.user)) return true;
+    return !(await this.isEntity(owner)) && !(await this.isShared(hashStateOwner(owner)));
+  }
+
+  /** An entity is common to the fleet, even if only one user has written it so far. */
+  async isEntity(owner: string): Promise<boolean> {
+    const agent = owner.slice(0, owner.indexOf('/'));
+    const outline = await (this.#outline ??= storedOutline(this.#store));
+    return outline?.agents.find(({ name }) => name === agent)?.offers?.includes(entityRequestType(agent)) === true;
   }
 
   /** The rows of the journal that contain data of the user. */

@@ -48,6 +48,7 @@ import type { Receipt, RetryOptions } from '../flow.ts';
 import type { Input } from './input.ts';
 import type { MessageAccess } from './message-access.ts';
 import { withMessageId } from './message-methods.ts';
+import type { HolderState } from '../core/leases.ts';
 import { readParts, searchAttribute } from './message-parts.ts';
 import { aName } from '../operations/operations.ts';
 import { acceptPayload, loadPayload } from '../storage/payloads.ts';
@@ -327,6 +328,10 @@ export class FlowClient {
       }
       return states;
     });
+  }
+
+  readHolder(key: string, token: string): Promise<HolderState> {
+    return this.guard(() => askFlow(this.#port, { ask: 'lease-holder', key, token }));
   }
 
   status(): Promise<FlowStatus> {

@@ -48,6 +48,7 @@ import { type Advance, AdvanceIntent } from './canary-releases.ts';
 import { COLD_COUNT_TABLE, type ColdRetained, PARENT_READ, RECALL_READ } from './retention/cold-retained.ts';
 import { EMITTED_KEY_TABLE, KEY_CLAIM_TABLE, KEY_READ, KEY_SWEEP } from './emitted-keys.ts';
 import { TTL_TIMER } from './limits/deadlines.ts';
+import { type HolderState, readHolderState } from './leases.ts';
 import { Erasure, ERASURE_READ } from './retention/erasure.ts';
 import { EVENT_TABLE } from './reports/events.ts';
 import { EXPIRE_READ, Expiry } from './retention/expiry.ts';
@@ -122,6 +123,8 @@ export interface FlowQueries {
   'call-reservation'(question: { key: string; id: string }): ReservationState;
   /** In a cluster: what a running item's operation has reserved, or null if the budgets have not admitted it. */
   admission(question: { key: string; at: number }): { readonly ceiling?: Spend } | null;
+  /** Whether the item `key` still has the lease with this token. */
+  'lease-holder'(question: { key: string; token: string }): HolderState;
   signals(question: { id: string }): SignalState;
   'takes-signal'(question: { id: string }): boolean;
   parts(question: { id: string }): readonly OpenPart[];
@@ -304,6 +307,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
       receipt: ({ key }) => openReceipt(items.withInputKey(keyDigest(key))),
       pending: ({ id }) => [...items.causedBy(id)].some(({ record }) => record.resultId === id),
       'has-open-work': ({ id }) => this.#work.waits.isOpen(id),
+      'lease-holder': ({ key, token }) => readHolderState(this.#work, key, token),
       signals: ({ id }) => this.#work.waits.describe(id),
       parts: ({ id }) => openParts(this.#work, this.#runs.accounting, id),
       'takes-signal': ({ id }) =>
@@ -393,7 +397,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
   #read(input: RecordsInput, context: Context, out: ColdEffects): void {
     const work = this.#work;
     const { key, records } = input;
-    if (key.startsWith(ERASURE_READ)) return this.#erasure.read(input, out);
+    if (key.startsWith(ERASURE_READ)) return this.#erasure.read(input, context, out);
     if (key.startsWith(TURN_READ)) return this.#expiry.dropViews(withoutTurns(records), context.now, out);
     if (key.startsWith(EXPIRE_READ)) return this.#expiry.read(input, context.now, out);
     if (key.startsWith(RESULT_READ)) return work.requests.read(input, out);

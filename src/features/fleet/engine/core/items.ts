@@ -172,6 +172,8 @@ export class ItemRecord {
   declare compensating?: true | undefined;
   /** The names of its unfinished shields. See `cancellation.ts`. */
   declare shields?: readonly string[] | undefined;
+  /** The tokens of the leases whose work has failed while its handler went on. See `leases.ts`. */
+  declare endedLeases?: readonly string[] | undefined;
   /** When the stop of a chat reached it. While it has a shield, it is not cancelled yet. */
   declare stoppedAt?: Millis | undefined;
   /** Set if it must not start before its cancelled callees have stopped. */

@@ -179,7 +179,7 @@ export class Workload implements Lifecycle {
       waiting: () => keyLimits.countWaiting(group),
       isScalerBusy: () => this.lines.get(scaler)!.size > 0,
       notify: (data, { context, out }) => {
-        const id = this.#newInputId(context);
+        const id = this.newInputId(context);
         const fields = { source: this.agentAddress(scaler), time: context.now, correlation: id, causation: null, approvals: [] };
         this.enqueueNew(scaler, { id, type, data, ...fields }, context.now, out);
       },
@@ -192,7 +192,7 @@ export class Workload implements Lifecycle {
   }
 
   /** Like every input's id in a cluster, it ends with the partition that keeps its result. */
-  #newInputId(context: Context): Id {
+  newInputId(context: Context): Id {
     const hex = (number: number, digits: number): string => number.toString(16).padStart(digits, '0');
     return (hex(context.now, 12) + sha256Hex(context.nextId()).slice(0, 18) + hex(this.partition?.number ?? 0, 2)) as Id;
   }
@@ -312,7 +312,7 @@ export class Workload implements Lifecycle {
     const { now } = context;
     const { type, data, options } = request;
     const { agent } = parent.record;
-    const id = this.#newInputId(context);
+    const id = this.newInputId(context);
     const fields = { source: this.agentAddress(agent), time: now, correlation: id, causation: parent.id, approvals: [] };
     this.trackInput(id, now);
     out.audit({ kind: 'decision', body: { agent, message: parent.id, started: id, type } });

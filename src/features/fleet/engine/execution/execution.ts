@@ -30,6 +30,7 @@ import {
 } from '../core/index.ts';
 import { asFinal } from '../failures.ts';
 import { type MapItem, MapItems } from '../operations/map-items.ts';
+import { BarredWork } from './barred-work.ts';
 import { BranchGuard, type Origin } from './branch-guard.ts';
 import { afterMicrotasks, currentBranch, endOfMicrotasks, skeinHandlerRoot } from './call-sites.ts';
 import { ResultDelivery } from './execution-results.ts';
@@ -115,6 +116,7 @@ export class Execution {
   readonly #timers: HoldBackTimers;
   readonly #results: ResultDelivery;
   #unawaited: UnawaitedWork | undefined;
+  #barredWork: BarredWork | undefined;
   /** The new operations of a turn that has delivered a failure. They begin when that turn ends. */
   #afterFailure: StartedOperation[] | null = null;
   /** The operations that have not ended. */
@@ -182,6 +184,10 @@ export class Execution {
 
   get unawaited(): UnawaitedWork {
     return (this.#unawaited ??= new UnawaitedWork(this));
+  }
+
+  get barredWork(): BarredWork {
+    return (this.#barredWork ??= new BarredWork());
   }
 
   get hasReturned(): boolean {
@@ -314,6 +320,7 @@ export class Execution {
     if (scope !== undefined && at < COMPENSATIONS) Object.assign(started, { scope });
     if (readHash !== undefined) Object.assign(started, { dataHash: readHash, isReadOnly: true });
     this.created.push(started);
+    this.#barredWork?.noteStart(started);
 
     if (!this.#admit(started) || !this.#isConsistent(started, origin, logged, subject)) return started.promise;
     this.lostBranches.noteStart(started, branch === null, this.#open.size);
@@ -544,6 +551,7 @@ export class Execution {
   /** Performs an operation that has no stored result. */
   begin(started: StartedOperation): void {
     if (started.state === 'abandoned' || (this.#replay !== null && !this.mayBeginInReplay(started))) return;
+    if (this.#barredWork?.postpone(started) === true) return this.scheduleTick();
     const { at, kind, name } = started;
     const logged = this.log.operations.get(at);
     const loggedBefore = logged?.kind === kind && logged.name === name ? logged : undefined;
@@ -631,7 +639,8 @@ export class Execution {
   #finishIfIdle(): void {
     const end = this.#end;
     const finish = this.#finish;
-    const hasToReview = this.#awaited.size > 0 || this.#replay !== null || this.#returned !== null;
+    const hasToReview =
+      this.#awaited.size > 0 || this.#barredWork?.hasPostponed === true || this.#replay !== null || this.#returned !== null;
     if (end === null) return hasToReview ? this.scheduleTick() : undefined;
     // Wait for steps that run in parallel with a failure, so that they are stored and the next attempt does not repeat them.
     const hasUnfinishedWork = this.#pendingRequests > 0 || (end.is !== 'returned' && this.#busyCount > 0);
@@ -671,6 +680,12 @@ export class Execution {
       if (this.log.operations.get(started.at)!.state !== 'due') continue;
       this.#paused.delete(started);
       if (started.kind === 'step') this.#awaited.delete(started);
+      this.begin(started);
+    }
+
+    for (const started of this.#barredWork?.takePostponed() ?? []) {
+      const error = this.barredWork.findError(started);
+      if (error !== undefined) return this.fail(error, started);
       this.begin(started);
     }
 

@@ -58,6 +58,8 @@ const NAME_CHARS_MAX = 200;
 const DETAIL_CHARS_MAX = 1_000;
 const REASON_CHARS_MAX = 500;
 const WAIT_MS_MAX = 1e13; // three centuries
+/** How long a run waits for a call outside budgets before it is suspended. */
+const OUTSIDE_BUDGETS_WAIT_MS = 5_000;
 const CALL_CONCURRENCY = 256;
 const STAGED_ITEMS_MAX = 256;
 const STAGED_CHARS_MAX = 200_000;
@@ -113,6 +115,10 @@ export interface AddressedContract extends Contract {
   readonly to?: string;
   /** Makes the callee a sub-agent. */
   readonly relay?: RelayRequest | undefined;
+  /** Set if the call does not wait for a budget, and its caller continues after it although a budget is used up. */
+  readonly isOutsideBudgets?: true;
+  /** Returns fields that are added to the data, an object, when it is sent. A replay does not compare them. */
+  readonly addFields?: () => object;
 }
 
 export class Operations {
@@ -405,9 +411,11 @@ export class Operations {
         ? this.#causedWork?.next('call', contract, copies)
         : this.#causedWork && [this.#causedWork.forward()];
 
+    let onEnded: (() => void) | undefined;
     const begin: BeginOperation = async (operation, logged) => {
       const { flow, blobs } = environment();
-      if (flow?.hasBudget === true && !(await this.steps.admit(operation, reserve && { reserve }))) return;
+      const needsBudget = flow?.hasBudget === true && contract.isOutsideBudgets !== true;
+      if (needsBudget && !(await this.steps.admit(operation, reserve && { reserve }))) return;
 
       // The stream must have the tool call before the sub-agent adds to it.
       if (contract.relay !== undefined) await this.#options.publisher.flush();
@@ -416,8 +424,9 @@ export class Operations {
       // failed or were cancelled (`left`). The former are skipped, and the latter continue from their stored steps.
       const isRepeated = logged?.parts !== undefined || logged?.left !== undefined || workIds !== undefined;
       const staged: Json[] = [];
-      for (const [index, copy] of copies.entries()) {
+      for (const [index, given] of copies.entries()) {
         if (logged?.parts?.[index] !== undefined) continue;
+        const copy = contract.addFields === undefined ? given : ({ ...(given as object), ...contract.addFields() } as Json);
         const data = staysInline(copy, contract) ? copy : await storePayload(blobs, copy, description, contract);
         const id = logged?.left?.get(index);
         const work = this.#withSalt(workIds?.[index], operation);
@@ -437,9 +446,21 @@ export class Operations {
         concurrency,
         ...(isRepeated ? { isRepeated } : {}),
       });
+
+      // A handler that was suspended now could not resume without a budget.
+      if (flow?.hasBudget === true && !needsBudget) {
+        await new Promise<void>((resolve) => {
+          const cancel = environment().pause(OUTSIDE_BUDGETS_WAIT_MS, resolve);
+          onEnded = (): void => {
+            cancel();
+            resolve();
+          };
+        });
+      }
     };
 
     const decodeEnding: DecodeEnding = (ending, parts) => {
+      onEnded?.();
       if (ending.error !== undefined) throw callFailure(execution, ending);
       return decode(ending, parts);
     };

@@ -13,7 +13,10 @@ import type { Item } from '../items.ts';
 import { poolGroup } from '../limits/key-limits.ts';
 import { reportLeftovers } from '../reports/leftovers.ts';
 import { isSystemAgent, WHOLE } from '../plan.ts';
-import { type Emitted, findUndeclared, type Completed } from './run-payload.ts';
+import { type Emitted, findUndeclared, type Completed, type FlowMessage } from './run-payload.ts';
+import { userHash } from '../../../../../core/protocol/user-key.ts';
+import { entityRequestType } from '../entities.ts';
+import { isKeyedByUser } from '../retention/erasure.ts';
 import { type StateChange, stateOwner, type States } from '../state.ts';
 import { linkToUser, linkState } from '../retention/user-index.ts';
 import { inheritedOptions, type Workload } from '../workload.ts';
@@ -105,6 +108,7 @@ export class Completions {
     work.finish(item, { value: this.#applyScaling(item, context, out) ?? done.result ?? null }, context, out);
 
     const source = work.agentAddress(agent);
+    const isEntity = emitted.length > 0 && work.offers(agent, entityRequestType(agent));
     for (const { type, data, held, workId, ttl } of emitted) {
       const contract = work.contracts.get(type)!;
       // A gated message goes to the host's policy gate, which allows it, trims it or makes it a dead letter. If it passes, it
@@ -118,7 +122,7 @@ export class Completions {
         const about = { correlation, causation: correlation, traceparent, session: encodeSession(item.record.user, workId, ttl) };
         out.send({ contract, data, audience: address, subject: agent, ...about });
       } else {
-        const message = {
+        let message: FlowMessage = {
           id: context.nextId(),
           type,
           data,
@@ -131,6 +135,7 @@ export class Completions {
           ...pickUser(item.record),
           ...(workId !== undefined && { workId }),
         };
+        if (isEntity) message = this.#detach(item, message, context, out);
         let options = inheritedOptions(item);
         if (ttl !== undefined) options = { ...options, ttl };
         if (!isSystemAgent(agent) && work.emittedKeys.keyFor(message) !== undefined) {
@@ -154,6 +159,22 @@ export class Completions {
     const { owner } = stateOwner(agent, this.#workload.laneFor(item));
     this.#runs.states.change(owner, change, parts, out);
     if (this.#workload.hasUsers || user !== undefined) linkState(owner, user, out);
+  }
+
+  /**
+   * Makes an entity's event an input of its own, so that cancelling or erasing the message that changed the entity leaves it alone.
+   * It keeps its user only if the entity is that user's own.
+   */
+  #detach(item: Item, { user, ...event }: FlowMessage, context: Context, out: ColdEffects): FlowMessage {
+    const work = this.#workload;
+    const { agent, correlation } = item.record;
+    const id = work.newInputId(context);
+    // A cycle of messages that passes through the entity still counts as one.
+    const followed = work.followed.get(correlation);
+    if (followed !== undefined) Object.assign(work.trackInput(id, followed.at), followed);
+    out.audit({ kind: 'decision', body: { agent, message: item.id, started: id, type: event.type } });
+    const isOwn = user !== undefined && isKeyedByUser(stateOwner(agent, work.laneFor(item)).owner, userHash(user));
+    return { ...event, id, correlation: id, ...(isOwn && { user }) };
   }
 
   /** If the item is a message for the scaler of a shard's instances, applies it and returns its result. */

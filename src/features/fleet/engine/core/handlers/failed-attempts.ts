@@ -40,6 +40,8 @@ export class FailedAttempts {
     const { record } = item;
     const { agent } = work.queueFor(item);
     const { error, step } = record.failure ?? {};
+    // The next attempt may continue the work under a lease.
+    if (record.endedLeases !== undefined) record.endedLeases = undefined;
     // A question that a person has declined, or that has expired, is no fault, and needs no dead letter.
     const unanswered = agent.person === undefined ? undefined : UNANSWERED.get(error?.name);
     if (unanswered !== undefined) {

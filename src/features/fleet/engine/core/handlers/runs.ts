@@ -24,6 +24,7 @@ import { Accounting } from '../limits/accounting.ts';
 import { Budgets } from '../limits/budgets.ts';
 import { CanaryReleases } from '../canary-releases.ts';
 import type { Item } from '../items.ts';
+import { endLease } from '../leases.ts';
 import { poolGroup } from '../limits/key-limits.ts';
 import { reportLateWork } from '../reports/leftovers.ts';
 import type { AgentQueue } from '../limits/agent-queue.ts';
@@ -336,6 +337,8 @@ export class HandlerRuns {
         return work.items.append(item, { is: 'blamed', positions: report.positions }, out);
       case 'patch':
         return work.items.append(item, { is: 'patched', name: report.name }, out);
+      case 'end-lease':
+        return endLease(work, item, report.token);
       case 'shield':
         return work.cancellation.shield(item, report, context, out);
 

@@ -316,6 +316,7 @@ export type StepRequest =
   | (Operation & { readonly do: 'abandon'; readonly mayRepeat?: true })
   | { readonly do: 'blame'; readonly positions: readonly number[] }
   | { readonly do: 'patch'; readonly name: string }
+  | { readonly do: 'end-lease'; readonly token: string }
   /** Begins or ends work that the stop of a chat lets finish. */
   | { readonly do: 'shield'; readonly name: string; readonly isOver: boolean }
   | {

@@ -15,6 +15,8 @@ export interface ErasureRequest {
    * written it and its ordering key is not this user's id.
    */
   readonly states?: readonly string[];
+  /** The versions of the entities among `states`, whose deletion is announced. */
+  readonly entityVersions?: Readonly<Record<string, number>>;
   /** A key to add to the user index, to record the erasure's progress so that it can be repeated after a crash. */
   readonly mark?: string;
   readonly entry?: AuditEntry;

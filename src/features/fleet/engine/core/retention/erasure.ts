@@ -10,6 +10,7 @@ import type { Context, RecordsInput } from '../../../../../core/ports/index.ts';
 import { userHash, userKey } from '../../../../../core/protocol/user-key.ts';
 import { BREAKER_TABLE, type BreakerStatus } from '../limits/breaker.ts';
 import type { ErasureRequest } from './erasure-request.ts';
+import { erasureNotice } from '../entities.ts';
 import { ITEM_TABLE } from '../items.ts';
 import { COLD_RETAINED_TABLE, RETAINED_TABLE } from './retained.ts';
 import { USER_SPENDING_TABLE } from '../limits/spending.ts';
@@ -33,7 +34,7 @@ export class Erasure {
   /**
    * The states whose list of writers is being read, by the key of that read. The key is journaled, so it must not name the state.
    */
-  readonly #states = new Map<string, { readonly owner: string; readonly user: string }>();
+  readonly #states = new Map<string, { readonly owner: string; readonly user: string; readonly version: number | undefined }>();
   #reads = 0;
 
   constructor(work: Workload, breakers: Map<string, BreakerStatus>) {
@@ -45,11 +46,15 @@ export class Erasure {
    * Applies a request of the eraser. It removes `records`, and starts checking which of `states` can be deleted. `mark` is a
    * record of the erasure's progress, and `entry` is written to the ledger.
    */
-  handle({ user, records = [], states = [], mark, entry }: ErasureRequest, context: Context, out: ColdEffects): void {
+  handle(
+    { user, records = [], states = [], entityVersions, mark, entry }: ErasureRequest,
+    context: Context,
+    out: ColdEffects,
+  ): void {
     for (const [table, key] of records) this.#remove(table, key, context, out);
     for (const owner of states) {
       const key = ERASURE_READ + (this.#reads += 1);
-      this.#states.set(key, { owner, user });
+      this.#states.set(key, { owner, user, version: entityVersions?.[owner] });
       out.read(key, { table: USER_TABLE, prefix: writersPrefix(hashStateOwner(owner)), limit: 2 });
     }
     if (mark !== undefined) out.put(USER_TABLE, mark, true);
@@ -60,13 +65,22 @@ export class Erasure {
    * Receives the writers of a state, and deletes the state if it belongs to the user alone. The read reflects every write so far,
    * so no other user's message can come between the check and the deletion.
    */
-  read({ key, records }: RecordsInput, out: ColdEffects): void {
-    const { owner, user } = this.#states.get(key)!;
+  read({ key, records }: RecordsInput, context: Context, out: ColdEffects): void {
+    const { owner, user, version } = this.#states.get(key)!;
     this.#states.delete(key);
     const isOwn = isKeyedByUser(owner, user) || records.every((writer) => writer.key.endsWith(user));
     if (!isOwn || this.#isInUse(owner)) return;
     for (let index = 0; index < PARTS_MAX; index++) out.put(STATE_TABLE, stateKey(owner, index), null);
     if (this.#work.options.idleStateMs !== undefined) out.put(STATE_USE_TABLE, hashStateOwner(owner), null);
+    if (version === undefined) return;
+    const { agent, message } = erasureNotice(
+      owner,
+      version,
+      this.#work.options.address,
+      this.#work.newInputId(context),
+      context.now,
+    );
+    if (this.#work.offers(agent, message.type)) this.#work.enqueueNew(agent, message, context.now, out);
   }
 
   /**
