@@ -29,7 +29,8 @@ export type {
   UserMemoryErasure,
 } from '../features/memory/index.ts';
 export type { Agreement, ConsensusGroup, ConsensusOptions } from '../features/memory/index.ts';
-export { connectMemory, type MemoryConnection, type MemoryConnectionOptions } from '../features/memory/connection.ts';
+export type { MemoryConnection } from '../features/memory/connected-memory.ts';
+export { connectMemory, type MemoryConnectionOptions } from '../features/memory/connection.ts';
 export type {
   AddMemoryOptions,
   ConversationMessage,

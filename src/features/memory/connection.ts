@@ -27,8 +27,7 @@ import {
   memoryStorePath,
 } from './remote.ts';
 import { holderPid, isBusy, Wait } from './open-retry.ts';
-import { checkCaller, type MemoryCaller } from './client/requests.ts';
-import { createUserMemory } from './users/user-memory.ts';
+import { connectedMemory, type MemoryConnection } from './connected-memory.ts';
 
 const ATTEMPTS_MAX = 100; // each retry means that a holder closed the memory or exited
 const HANDOVER_MS = 250; // how long a holder waits after a handover, so that the process that asked can open the memory
@@ -37,26 +36,6 @@ const IDLE_MS = 1000;
 
 /** The options of `connectMemory`. All other options come from the process that has the memory open, and so does `embeddings`. */
 export type MemoryConnectionOptions = Pick<MemoryOptions, 'home' | 'host' | 'realm' | 'agent' | 'passphrase' | 'embeddings'>;
-
-/** A memory that is shared with other processes, returned by `connectMemory`. The methods are those of `Memory`. */
-export interface MemoryConnection {
-  /** The author of what is learned, and the owner of the scope `agent`. */
-  readonly agent: string;
-  /** Returns the memories of one end user. */
-  forUser: Memory['forUser'];
-  /** Stores a memory exactly once and returns its id. */
-  learn(content: memory.LearnRequest, caller?: MemoryCaller): Promise<string>;
-  /** Replaces the given fields of a memory. */
-  revise: Memory['revise'];
-  /** Searches the scopes that `agent` may read. */
-  recall(request: memory.RecallRequest, caller?: MemoryCaller): Promise<memory.Recalled>;
-  /** Builds prompt text from the memories that best match `text`. */
-  buildContext(request: { readonly tokens: number; readonly text?: string }, caller?: MemoryCaller): Promise<memory.BuiltContext>;
-  /** Erases a memory with the rights of the host's operator, as `skein memory forget` does. */
-  erase: Memory['erase'];
-  /** Ends the connection. Later calls reject with `ClosedError`. */
-  close(): Promise<void>;
-}
 
 /**
  * Connects to a memory that any number of programs and commands use at the same time, creating it if necessary. They can start and
@@ -83,29 +62,7 @@ export async function connectMemory(given: MemoryConnectionOptions): Promise<Mem
   const agent = operatingAgent(checked);
   const { agent: _, ...location } = checked;
   const access = await reachMemory(location, IDLE_MS);
-  // `facts.map(memory.learn)` passes an index in place of the caller.
-  const asAgent = (method: string, passed: MemoryCaller | number = {}): MemoryCaller => {
-    const caller = typeof passed === 'number' ? {} : passed;
-    checkCaller(method, caller);
-    return { ...caller, agent: caller.agent ?? agent };
-  };
-  // The key makes a write that is repeated on a new holder take effect once.
-  const asWriter = (method: string, passed?: MemoryCaller): MemoryCaller => {
-    const caller = asAgent(method, passed);
-    return { ...caller, idempotencyKey: caller.idempotencyKey ?? randomUUID() };
-  };
-  return {
-    agent,
-    forUser: (user) => createUserMemory(user, (method, args) => access.callForUser({ agent, user }, method, args)),
-    learn: async (content, caller) => access.learn(content, asWriter('learn', caller)),
-    async revise(id, content, caller) {
-      await access.revise(id, content, asWriter('revise', caller));
-    },
-    recall: async (query, caller) => access.recall(query, asAgent('recall', caller)),
-    buildContext: async (query, caller) => access.buildContext(query, asAgent('buildContext', caller)),
-    erase: access.erase,
-    close: access.close,
-  };
+  return connectedMemory(access, agent);
 }
 
 /**

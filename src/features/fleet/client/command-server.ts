@@ -4,9 +4,10 @@
  */
 import { CancelledError, InvalidOptionError, type Json, SkeinError } from '../../../core/kernel/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
+import type { Memory } from '../../memory/index.ts';
 import { findRecipient, signalSender } from '../engine/client/chosen-ids.ts';
 import { ANSWER_PREFIX } from '../engine/core/index.ts';
-import type { Flow, OnBehalf, Receipt } from '../engine/index.ts';
+import type { Flow, OnBehalf, Receipt, RetryOptions } from '../engine/index.ts';
 import type { MessageAccess } from '../engine/client/message-access.ts';
 import { pickDeliveryOptions } from '../engine/client/send-options.ts';
 import { decodeValue } from '../engine/storage/values.ts';
@@ -39,6 +40,7 @@ import { type AsyncHandlers, dispatchRequest } from '../../../platform/ask.ts';
 // A request that takes longer than this is answered with `pending`, well before the client times out, and the client repeats it.
 const ANSWER_MS = 2_000;
 const WITHDRAWN_KEPT_MS = 600_000;
+const ANSWER_KEPT_MS = 10_000;
 const PAGE_CHARS = 1_000_000; // the size limit of a page of outputs; a page always has at least one
 
 /**
@@ -47,9 +49,11 @@ const PAGE_CHARS = 1_000_000; // the size limit of a page of outputs; a page alw
  * - `sendAfterBacklog` sends a message after those that were queued while the fleet was down.
  * - `by` names the person on whose behalf a request is made.
  */
-interface ServedFlow extends Pick<Flow, 'host' | 'status' | 'approvals' | 'send' | 'result'>, UserService {
+interface ServedFlow extends Pick<Flow, 'host' | 'status' | 'approvals' | 'send' | 'result' | 'deadLetters'>, UserService {
   signal(id: string, name: string, data: unknown, key: string, by: OnBehalf): Promise<boolean>;
   cancel(id: string, by: OnBehalf): Promise<boolean>;
+  retry(letter: string, options: RetryOptions, key: string): Promise<void>;
+  memory(): Promise<Memory>;
   readonly access: MessageAccess;
   readonly sendAfterBacklog: SendWithChosenId;
   readonly answerToken: ServedTokens;
@@ -66,6 +70,8 @@ export class CommandServer {
   readonly #flags: FlagStore;
   /** Long operations, such as erasing a user, which continue between the repeats of their request. */
   readonly #jobs = new Jobs();
+  /** Requests that are too frequent for their answers to be kept as long. */
+  readonly #briefJobs = new Jobs(ANSWER_KEPT_MS);
   readonly #node: Pick<FleetSummary, 'node'>;
   /** Sends that are waiting for room in a queue, by token. A repeated request joins the first instead of queueing behind it. */
   readonly #sending = new Map<string, Promise<Receipt>>();
@@ -138,6 +144,12 @@ export class CommandServer {
           task === undefined ? flow.forgetUser(user, { person, common: common === true }) : flow.performUserTask(task),
         ),
       'export-user': (asked) => this.#jobs.answer(asked, () => flow.exportUser(asked.user)),
+      'dead-letters': (asked) => this.#briefJobs.answer(asked, () => flow.deadLetters(asked.after)),
+      retry: ({ letter, options, token }) => flow.retry(letter, options, token),
+      memory: (asked) =>
+        this.#briefJobs.answer(asked, async () =>
+          (await import('./remote-memory.ts')).answerMemoryCall(await flow.memory(), asked.method, asked.args),
+        ),
       'create-token': ({ options }) => flow.answerToken({ op: 'create-token', options }),
       'create-member-token': ({ options }) => flow.answerToken({ op: 'create-member-token', options }),
       'check-token': ({ token }) => flow.answerToken({ op: 'check-token', token }),

@@ -5,7 +5,7 @@ import { type Contract, isContract } from '../../../core/protocol/index.ts';
 import type { AsyncHandlers } from '../../../platform/ask.ts';
 import { type FlowStatus, namedUser } from '../engine/core/index.ts';
 import type { ApprovalRequest } from '../engine/approvals/approval-store.ts';
-import type { MessageId, Receipt, ResultOptions, UserMethodName } from '../engine/flow.ts';
+import type { Flow, MessageId, Receipt, ResultOptions, RetryOptions, UserMethodName } from '../engine/flow.ts';
 import { type MessageMethods, messageMethods } from '../engine/client/message-methods.ts';
 import { aMessageId, type OnBehalf, type SendOptions, refuseConflict } from '../engine/client/send-options.ts';
 import { userView } from '../engine/client/user-view.ts';
@@ -19,6 +19,8 @@ import { gatherThrough } from '../mesh/gather/gather-client.ts';
 import type { ChoosingGather } from '../mesh/gather/gather-method.ts';
 import type { FleetMesh } from '../mesh/types.ts';
 import { type ScheduleControl, scheduleControl, type ScheduleRequests } from '../schedules/control.ts';
+import type { ClientMemory } from './remote-memory.ts';
+import { runJob } from '../users/jobs.ts';
 import { remoteAccess } from './remote-access.ts';
 import { subscribe, type SubscribeOptions, type Subscriber, unsubscribe } from '../subscriptions.ts';
 import { remoteUsers, tokenMethods } from '../users/methods.ts';
@@ -60,6 +62,12 @@ export interface FleetClient extends FlagControl, MessageMethods, ScheduleContro
   forUser(id: string): Pick<FleetClient, UserMethodName> & ScheduleControl & Pick<FleetMesh, 'delegate'>;
   /** The messages that wait for approval. */
   approvals(): Promise<readonly ApprovalRequest[]>;
+  /** One page of 100 dead letters, in the order of their keys. For the next page, pass the last `key` as `after`. */
+  deadLetters(after?: string): ReturnType<Flow['deadLetters']>;
+  /** Retries the dead letter with this key, like `retry` of an open fleet. */
+  retry(letter: string, options?: RetryOptions): Promise<void>;
+  /** The memory behind `ctx.recall` and `ctx.learn`. Its calls run in the fleet's process, and it needs no closing. */
+  memory(): Promise<ClientMemory>;
   /** Queue lengths, counts and latencies for each agent. */
   status(): Promise<FlowStatus>;
   /**
@@ -160,6 +168,21 @@ export function createFleetClient(
     async cancel(id) {
       checkArgument('cancel', 'id', id, aMessageId);
       return connection.request({ op: 'cancel', id });
+    },
+    async deadLetters(after) {
+      checkArgument('deadLetters', 'after', after, is.optional(is.text));
+      return runJob((job) => connection.request({ op: 'dead-letters', after, ...job }));
+    },
+    async retry(letter, given = {}) {
+      checkArgument('retry', 'letter', letter, is.text);
+      // `keys.map(client.retry)` passes an index in place of the options.
+      const options = typeof given === 'number' ? {} : given;
+      checkOptions<RetryOptions>('retry', options, { restart: is.boolean, from: is.text });
+      await connection.request({ op: 'retry', letter, options, token: randomUUID() });
+    },
+    async memory(options: object = {}) {
+      checkOptions('memory', options, {});
+      return (await import('./remote-memory.ts')).connectFleetMemory(connection);
     },
     status: () => connection.request({ op: 'status' }),
     unsubscribe: (name) => unsubscribe(connection.outputLog(), name),

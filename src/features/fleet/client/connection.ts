@@ -118,7 +118,7 @@ export class FleetConnection {
     const isLongPoll =
       'wait' in request
         ? request.wait
-        : ['result', 'read', 'act', 'forget-user', 'export-user'].includes('do' in request ? request.do : request.op);
+        : ['result', 'read', 'act', 'forget-user', 'export-user', 'memory'].includes('do' in request ? request.do : request.op);
     const kind = 'poll' in request ? 'streams' : isLongPoll ? 'waiting' : request.op === 'check-token' ? 'tokens' : 'quick';
     // A check whose client has left while it was queued is dropped, so that abandoned ones cannot pile up.
     const exchange = (): Promise<FleetAnswer | string> =>

@@ -25,11 +25,11 @@ import type { MeshRequest } from '../mesh/requests.ts';
 import type { Assignment, DelegateRequest } from '../mesh/gather/delegation-wire.ts';
 import type { GatherWireRequest } from '../mesh/gather/gather-wire.ts';
 import type { AnswerRequest } from '../mesh/gather/person-answers.ts';
-import type { Slice, UserRequest } from '../users/jobs.ts';
+import type { JobRequest, Slice, UserRequest } from '../users/jobs.ts';
 import type { TokenRequests } from '../users/token-types.ts';
 import type { SignalState } from '../engine/core/handlers/steps.ts';
 import type { FlowStatus } from '../engine/core/index.ts';
-import type { ApprovalRequest, Receipt } from '../engine/index.ts';
+import type { ApprovalRequest, Receipt, RetryOptions } from '../engine/index.ts';
 import type { ListedContract } from '../catalog/contract-list.ts';
 import type { LoggedOutput } from '../subscriptions.ts';
 
@@ -64,6 +64,10 @@ export interface FleetRequests extends TokenRequests, FlagRequests, ScheduleRequ
   cancel(request: { id: string } & OnBehalf): boolean;
   'forget-user'(request: UserRequest): Slice;
   'export-user'(request: UserRequest): Slice;
+  'dead-letters'(request: JobRequest & { after?: string | undefined }): Slice;
+  retry(request: { letter: string; options: RetryOptions; token: string }): void;
+  /** Calls a method of the fleet's memory. */
+  memory(request: JobRequest & { method: string; args: readonly unknown[] }): Slice;
   start(request: { name: string; from?: 'earliest' | 'latest' }): number;
   read(request: { after: number; wait: boolean }): readonly LoggedOutput[];
   acknowledge(request: { name: string; number: number }): void;

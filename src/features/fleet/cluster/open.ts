@@ -278,7 +278,14 @@ async function startServing(
   });
 
   let isErasing = mustErase;
-  const served = Promise.resolve({ ...flow, ...backlog.served, ...users.methods, answerToken, schedules });
+  const served = Promise.resolve({
+    ...flow,
+    ...backlog.served,
+    ...users.methods,
+    answerToken,
+    schedules,
+    memory: () => memory.open(),
+  });
   const server = new CommandServer(definition, directory, served, log, mesh, flags, node.name);
   addPlugin({ close: node.serve({ fleet: (request) => answerClient(node, server, request, isErasing) }) });
 

@@ -115,7 +115,14 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
         calls: host.client,
         list: (query) => host.schedules.list(query),
       };
-      const served = backlog.then(async (one) => ({ ...(await host.flow), ...one.served, ...users, answerToken, schedules }));
+      const served = backlog.then(async (one) => ({
+        ...(await host.flow),
+        ...one.served,
+        ...users,
+        answerToken,
+        schedules,
+        memory: () => memory.open(),
+      }));
       const server = new CommandServer(definition, directory, served, host.log, mesh, flags);
       const shards = { home, ...localProbe(async (use) => use(await host.client)) };
       const { options, internals } = definition.compose({

@@ -174,7 +174,8 @@ function createFlowHandle(
     outputs: (after?: number, limit?: number) => client.outputs(after, limit),
     approvals: () => client.guard(approvals),
     deadLetters: (after?: string) => client.deadLetters(after),
-    retry: (letter: string, options?: RetryOptions) => client.retry(letter, options),
+    retry: (letter: string, options?: RetryOptions, key?: unknown) =>
+      client.retry(letter, options, typeof key === 'string' ? key : undefined),
     async drain(options: DrainOptions = {}): Promise<Drained> {
       checkOptions<DrainOptions>('drain', options, { timeoutMs: aTimeout });
       let unfinished = 0;

@@ -121,7 +121,8 @@ export class FleetRouter {
       outputs: (after?: number, limit?: number) => this.#outputs(after, limit),
       approvals: async () => (await this.#askAllPartitions({ op: 'approvals' })).flat(),
       deadLetters: (after?: string) => this.#deadLetters(after),
-      retry: (letter: string, options?: RetryOptions) => this.#retry(letter, options),
+      retry: (letter: string, options?: RetryOptions, key?: unknown) =>
+        this.#retry(letter, options, typeof key === 'string' ? key : randomUUID()),
     };
     this.methods = methods as RoutedMethods;
   }
@@ -276,10 +277,10 @@ export class FleetRouter {
     return letters.toSorted((a, b) => compareKeys(a.key, b.key)).slice(0, LETTERS_PAGE);
   }
 
-  async #retry(letter: string, options?: RetryOptions): Promise<void> {
+  async #retry(letter: string, options: RetryOptions | undefined, key: string): Promise<void> {
     checkArgument('retry', 'letter', letter, is.text);
     const from = acceptRetryOptions(options);
-    const request = { op: 'retry', letter, key: randomUUID(), options: from === undefined ? undefined : options } as const;
+    const request = { op: 'retry', letter, key, options: from === undefined ? undefined : options } as const;
     // Ask every partition, since any of them may have the dead letter. One success is enough.
     const answers = await Promise.allSettled(this.#link.all.map((partition) => this.#link.request(partition, request)));
     const errors = answers.flatMap((answer) => (answer.status === 'rejected' ? [answer.reason as unknown] : []));

@@ -31,6 +31,12 @@ export interface Slice {
 
 export class Jobs {
   readonly #jobs = new Map<string, { readonly answer: Promise<string>; timer?: NodeJS.Timeout }>();
+  readonly #keptMs: number;
+
+  /** An answer is kept for `keptMs` after its last slice was fetched. */
+  constructor(keptMs: number = KEPT_MS) {
+    this.#keptMs = keptMs;
+  }
 
   async answer({ job, from }: JobRequest, run: () => Promise<unknown>): Promise<Slice> {
     if (!this.#jobs.has(job) && from > 0) {
@@ -40,7 +46,7 @@ export class Jobs {
     this.#jobs.set(job, known);
     try {
       const text = await known.answer;
-      known.timer ??= setTimeout(() => this.#jobs.delete(job), KEPT_MS).unref();
+      known.timer ??= setTimeout(() => this.#jobs.delete(job), this.#keptMs).unref();
       known.timer.refresh();
       return { text: text.slice(from, from + SLICE_CHARS), length: text.length };
     } catch (error) {
