@@ -96,7 +96,7 @@ export async function getLetters(store: LetterStore, keys: readonly string[]): P
   return (await store.read({ table: DEAD_TABLE, keys })).map((value) => recordValue(DEAD_TABLE, value));
 }
 
-/** How many invalid records an earlier release has dropped from the store to make space for newer ones. */
+/** How many invalid records the store has lost to make space for newer ones. */
 export async function countDroppedInvalid(store: LetterStore): Promise<number> {
   const values = await store.read({ table: DEAD_INDEX_TABLE, keys: [DEAD_INDEX_STATE] });
   return values.map((value) => recordValue(DEAD_INDEX_TABLE, value)).find((one) => 'invalidDropped' in one)?.invalidDropped ?? 0;

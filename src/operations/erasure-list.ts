@@ -29,7 +29,7 @@ import type { NodeInfo } from '../features/fleet/cluster/types.ts';
 import { partitionDirectory } from '../features/fleet/names.ts';
 import { askRemoteFleet } from '../features/fleet/users/methods.ts';
 import { formatNote, noteId, readDeletedChats, readErasures } from '../features/fleet/users/erasure-file.ts';
-import { describeErasureWait, endErasureWait, listAwaitingErasures } from '../features/fleet/users/erasure-wait.ts';
+import { describeAwaitedList, endErasureWait, listAwaitingErasures } from '../features/fleet/users/erasure-wait.ts';
 import { readLocalRevocations } from '../features/fleet/users/revocations.ts';
 import { askEmbeddedFleet, embeddedOutlines, repeatRevocations } from '../features/fleet/users/stopped.ts';
 import type { ChatNote, FleetTask, RevocationNote } from '../features/fleet/users/types.ts';
@@ -98,7 +98,7 @@ export async function exportErasures(
   }
   const waiting = listAwaitingErasures(home);
   for (const { fleet } of embedded.filter(isChosen)) {
-    if (waiting.includes(fleet)) unreached.push(describeErasureWait(fleet));
+    if (waiting.includes(fleet)) unreached.push(describeAwaitedList(fleet));
     else parts.push({ embedded: [fleet] });
   }
   for (const { fleet } of nodes.filter(isChosen)) addMemories(fleet, await erasedInReplicas(home, fleet));
@@ -200,7 +200,7 @@ export async function applyErasures(
     const apply = async (): Promise<string[] | null> => {
       const remaining = await applyToFleet(home, cluster, fleet, own, memories);
       if (!waiting.includes(fleet)) return remaining;
-      if (!isComplete) return [...(remaining ?? []), `the list does not cover it, so ${describeErasureWait(fleet)}`];
+      if (!isComplete) return [...(remaining ?? []), `the list does not cover it, so ${describeAwaitedList(fleet)}`];
       endErasureWait(home, fleet);
       return remaining;
     };

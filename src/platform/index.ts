@@ -110,3 +110,4 @@ export type { limitOldGeneration, limitYoungGeneration } from './heap-growth.ts'
 export type { ActorAsker, actorAsker, Askable, Asker, askHostActor, AsyncHandlers, dispatchRequest } from './ask.ts';
 export { inEmptyContext } from './empty-context.ts';
 export { hasFullSandbox, SANDBOX_WAIVER, sandboxProblem } from './required-sandbox.ts';
+export type { awaitCheck, findRunningChecks, registerCheck } from './halt/running-checks.ts';

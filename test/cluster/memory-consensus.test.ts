@@ -117,7 +117,7 @@ describe.skipIf(!hasNats)('with NATS, a consensus group of processes', { timeout
     const directory = temporaryDirectory('group');
     const seed = join(directory, 'realm.seed');
     openOperator(seed);
-    const replicas = ['a', 'b'].map((host) => ({ home: join(directory, host), host, ...named }));
+    const replicas = ['a', 'b'].map((host) => ({ home: join(directory, host), host, ...Object(named) }));
     const members = [];
     for (const options of replicas) {
       const memory = await openMemory(options);

@@ -128,7 +128,7 @@ describe.skipIf(!hasCluster || !existsSync(join(INSTALLED, 'ready')))(
         const seller = agent('seller', { offers: [Sale], maxAttempts: 1 }, (n, ctx) =>
           ctx.transaction(pool, 'book', (client) => run(library, client, n)),
         );
-        return { sales, app: await (await embeddedPlace()).open(fleet({ name: 'shop', agents: [seller] })) };
+        return { sales, app: await embeddedPlace().open(fleet({ name: 'shop', agents: [seller] })) };
       }
 
       it("commits the library's nested transactions only with the step", async () => {

@@ -43,7 +43,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, nodes without NATS', { t
 
     const billers = await Promise.all(ORDERS.map((order, n) => nodes[n % 3].call(Order, order)));
     expect(new Set(billers)).toEqual(new Set([0, 1, 2]));
-    expect(billed.toSorted()).toEqual(ORDERS.map(({ order }) => order).toSorted());
+    expect(new Set(billed)).toEqual(new Set(ORDERS.map(({ order }) => order)));
+    expect(billed).toHaveLength(ORDERS.length);
   });
 
   it.for(['directly', 'through PgBouncer'])('deliver one-way messages in order, %s', async (way, { skip }) => {

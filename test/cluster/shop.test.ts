@@ -103,7 +103,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the shop example', { tim
     const pooled = `SELECT 1 FROM pg_stat_activity WHERE datname = current_database() AND backend_type = 'client backend'
       AND application_name <> 'test'`;
     const sample = async () => (connectionsMax = Math.max(connectionsMax, (await rows(pooled)).length));
-    const sampling = setInterval(() => sample().catch(() => {}), 100);
+    const sampling = setInterval(() => void sample().catch(() => {}), 100);
     onTestFinished(() => clearInterval(sampling));
 
     const faults = {

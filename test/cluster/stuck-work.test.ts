@@ -36,7 +36,7 @@ function mixedFleet() {
     moving: [{ timeoutMs: 60_000 }, () => sleep(40_000, null, { ref: false })],
   };
   const agents = Object.entries(handlers).map(([name, [options, handler]]) =>
-    agent(name, { inputs: [contract(name)], ...options }, handler),
+    agent(name, { inputs: [contract(name)], ...Object(options) }, handler),
   );
   return { definition: fleet({ name: 'shop', agents }), names: Object.keys(handlers), repair: () => (isBroken = false) };
 }

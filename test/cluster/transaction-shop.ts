@@ -27,7 +27,7 @@ export async function openShopOn(
   };
   const admin = await connect();
   await admin.query('CREATE TABLE sales (n int); CREATE TABLE stock AS SELECT 1000 AS count');
-  for (const setting of settings) await admin.query(`ALTER DATABASE ${admin.database} SET ${setting}`);
+  for (const setting of settings) await admin.query(`ALTER DATABASE ${admin.database} SET ${String(setting)}`);
 
   const pooler = ['pool_mode = transaction', `default_pool_size = ${POOL_SIZE}`];
   const url = way === 'through PgBouncer' ? (await startPgBouncer(server, pooler))(direct) : direct;
@@ -39,7 +39,7 @@ export async function openShopOn(
   const seller = agent('seller', { offers: [Sale], ...agentOptions }, (n, ctx) =>
     ctx.transaction(pool, 'book', (client, step) => run(client, n, step), stepOptions),
   );
-  const app = await (await embeddedPlace()).open(fleet({ name: 'shop', agents: [seller] }));
+  const app = await embeddedPlace().open(fleet({ name: 'shop', agents: [seller] }));
 
   const values = async (text) => (await admin.query({ text, rowMode: 'array' })).rows.flat();
   const backends = async (condition = 'true') =>

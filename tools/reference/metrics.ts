@@ -3,7 +3,7 @@ import { METRIC_HELP } from '../../src/core/protocol/metric-help.ts';
 import { code, page, table } from './markdown.ts';
 
 const SECTIONS: readonly { readonly title: string; readonly prefixes: readonly string[]; readonly note?: string }[] = [
-  { title: 'Agents and flows', prefixes: ['agent', 'flow', 'source', 'connector', 'store'] },
+  { title: 'Agents and flows', prefixes: ['agent', 'backlog', 'flow', 'source', 'connector', 'store'] },
   { title: 'Hosts', prefixes: ['host', 'bus', 'halt', 'metrics'] },
   { title: 'Clusters', prefixes: ['cluster', 'node'] },
   { title: 'Runs', prefixes: ['run', 'work', 'warden'] },

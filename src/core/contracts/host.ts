@@ -134,7 +134,7 @@ export const LETTERS_PAGE = 100;
 export const DEAD_INDEX_TABLE: TableOf<'dead-index', DeadIndexState | DeadIndexEntry> = 'dead-index';
 export const DEAD_INDEX_STATE = 'state';
 export interface DeadIndexState {
-  /** How many invalid records an earlier release has dropped to make space for newer ones. */
+  /** How many invalid records the store has lost to make space for newer ones. It no longer grows. */
   readonly invalidDropped: number;
 }
 /** A letter has at most one of these fields. */

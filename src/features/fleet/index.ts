@@ -132,3 +132,12 @@ export type { classSelectors } from './mesh/members/declared-class.ts';
 export type { unlinkedCallNotes } from '../../migrations/features/fleet/inspect/unlinked-calls.ts';
 export type { ownDatabaseUrls } from './cluster/options.ts';
 export type { encryptedFields } from './cluster/security/fields.ts';
+export type {
+  awaitErasures,
+  describeAwaitedList,
+  endErasureWait,
+  isAwaitingErasures,
+  listAwaitingErasures,
+} from './users/erasure-wait.ts';
+export type { KeyFile } from './keys/key-file.ts';
+export type { rowsOf } from './keys/key-rows.ts';

@@ -1,10 +1,9 @@
 /** The public types of a fleet. */
-import type { SendWithChosenId } from './backlog/send.ts';
 import type { Alert } from '../../core/governance/index.ts';
 import type { TraceContext } from '../../core/ports/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import type { Retention } from '../../runtime/embedded/store/pruning/retention.ts';
-import type { Agent, ApprovalRequest, FeatureFlag, Flow, FlowReplayed } from './engine/index.ts';
+import type { Agent, ApprovalRequest, FeatureFlag, Flow, FlowReplayed, Receipt, SendOptions } from './engine/index.ts';
 import type { HolderState } from './engine/core/leases.ts';
 import type { FlowInternals } from './engine/definition/description.ts';
 import type { FlowEvent, FlowStatus, Layout } from './engine/core/index.ts';
@@ -267,3 +266,6 @@ export interface ComposedFleet {
   /** `sinks` has the names of the sinks' cursors. */
   readonly internals: FlowInternals & { readonly sinks: readonly string[] };
 }
+
+/** Sends a message whose sender has chosen its id. */
+export type SendWithChosenId = (message: { readonly type: string; readonly data: unknown } & SendOptions) => Promise<Receipt>;

@@ -52,3 +52,5 @@ export { isScopeOfUser, scopeOfUserHash } from './core/sharing/access.ts';
 export { addClusterKey, readClusterKey, unlockClusterKey, writeClusterKey } from './cluster-key.ts';
 export { inspectStoredMemory, type MemoryInspection, type MemoryVerdict, verifyStoredMemory } from './storage/verify.ts';
 export { inspectSharedRows, type SharedContents } from './shared/verify.ts';
+export type { connectedMemory, MemoryConnection } from './connected-memory.ts';
+export type { callMemory, METHODS } from './remote.ts';

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { StoreError } from '../../core/ports/index.ts';
-import { FLOW_ACTOR, USER_TABLE } from '../../features/fleet/engine/core/index.ts';
+import { FLOW_ACTOR, USER_TABLE } from '../../features/fleet/engine/index.ts';
 import type { StoredOutline } from '../../features/fleet/inspect/source.ts';
 import { KeyFile } from '../../features/fleet/keys/key-file.ts';
 import { rowsOf } from '../../features/fleet/keys/key-rows.ts';

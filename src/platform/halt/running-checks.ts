@@ -28,7 +28,10 @@ export interface RunningCheck extends Registration {
 }
 
 /** A check must register before it reads the halts, and also before it reads them for new scopes. */
-export function registerCheck(top: string): { setScopes(scopes: readonly string[]): void; leave(): void } {
+export function registerCheck(top: string): {
+  readonly setScopes: (scopes: readonly string[]) => void;
+  readonly leave: () => void;
+} {
   const directory = checksDirectory(top);
   const path = join(directory, `${randomUUID()}.json`);
   const setScopes = (scopes: readonly string[]): void => {

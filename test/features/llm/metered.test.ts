@@ -51,7 +51,9 @@ describe('parallel model calls in ctx.map', () => {
 
   it('stay within a per-key budget', async () => {
     const { app, meter, id } = await openMap(100, durableCall, { perKey: { budget } });
-    await expect.poll(async () => (await app.describe(id)).waitsFor.map(({ kind }) => kind), POLLING).toContain('limit');
+    await expect.poll(() => meter.times.length, POLLING).toBeGreaterThanOrEqual(15);
+    await expect.poll(async () => (await app.describe(id)).state, POLLING).not.toBe('running');
+    expect((await app.describe(id)).waitsFor.map(({ kind }) => kind)).toContain('budget');
     expect(meter.usd).toBeCloseTo(15 * CALL_USD);
   });
 

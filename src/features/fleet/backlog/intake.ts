@@ -8,7 +8,7 @@ import { errorMessage, getField } from '../../../core/kernel/index.ts';
 import { unlessAborted } from '../client/abort.ts';
 import type { DeadLetterRow } from './dead-letter.ts';
 import { describeRefusal, offerMessage } from './refused-message.ts';
-import type { SendWithChosenId } from './send.ts';
+import type { SendWithChosenId } from '../types.ts';
 import type { Backlog, BacklogRow, QueuedMessage } from './table.ts';
 
 const POLL_MS = 2_000;

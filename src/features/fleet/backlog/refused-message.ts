@@ -8,7 +8,7 @@ import { unlessAborted } from '../client/abort.ts';
 import { encodeError } from '../client/wire.ts';
 import { type Agent, agent, NonRetryableError } from '../engine/definition/agent.ts';
 import { isTransientPartitionError } from '../partition/requests.ts';
-import type { SendWithChosenId } from './send.ts';
+import type { SendWithChosenId } from '../types.ts';
 import type { QueuedMessage } from './table.ts';
 
 export interface RefusedMessageData {

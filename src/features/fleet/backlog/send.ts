@@ -7,13 +7,11 @@ import type { Contract } from '../../../core/protocol/index.ts';
 import { acceptInput } from '../engine/client/client.ts';
 import type { Input } from '../engine/client/input.ts';
 import { namedUser } from '../engine/core/index.ts';
-import type { Receipt, SendOptions } from '../engine/index.ts';
+import type { Receipt } from '../engine/index.ts';
 import { newId } from '../engine/client/real-time.ts';
-import type { FleetDefinition } from '../types.ts';
+import type { FleetDefinition, SendWithChosenId } from '../types.ts';
 import { userFields } from '../users/methods.ts';
 import { isGeneratedId } from './generated-id.ts';
-
-export type SendWithChosenId = (message: { readonly type: string; readonly data: unknown } & SendOptions) => Promise<Receipt>;
 
 /** Returns a function that validates such a message against the fleet's inputs and passes it to `submit`. */
 export function createChosenIdSender(

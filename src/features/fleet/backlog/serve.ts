@@ -4,11 +4,11 @@ import type { Input } from '../engine/client/input.ts';
 import type { Receipt } from '../engine/index.ts';
 import type { MessageAccess } from '../engine/client/message-access.ts';
 import { userOfInput } from '../engine/client/user-addresses.ts';
-import type { FleetDefinition } from '../types.ts';
+import type { FleetDefinition, SendWithChosenId } from '../types.ts';
 import { createDeadLetterer } from './dead-letter.ts';
 import { Intake, type IntakeOptions } from './intake.ts';
 import { type MessageLookupMethods, includingBacklog, type BacklogAwareMethods } from './lookup.ts';
-import { createChosenIdSender, type SendWithChosenId } from './send.ts';
+import { createChosenIdSender } from './send.ts';
 
 interface ServeOptions extends Omit<IntakeOptions, 'send' | 'deadLetter'> {
   readonly flow: MessageLookupMethods;

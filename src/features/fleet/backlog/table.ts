@@ -2,7 +2,7 @@
  * The *backlog*: the messages that clients have queued in a transaction or while a fleet was down, as a table in SQLite or PostgreSQL. The fleet
  * removes each row after it has accepted the message. A row's `position` gives the queue order.
  *
- * The column `state` is written for nodes of the previous release. Every row is pending, whatever that column says.
+ * The column `state` is written for nodes of a lower format. Every row is pending, whatever that column says.
  */
 import { canonicalJson, type Json, OverloadedError, sha256Hex } from '../../../core/kernel/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';

@@ -14,7 +14,6 @@ import { decodeValue } from '../engine/storage/values.ts';
 import { askFlow } from '../engine/ask.ts';
 import { listContracts } from '../catalog/contract-list.ts';
 import { REQUEST_ENDED, unlessAborted } from './abort.ts';
-import type { SendWithChosenId } from '../backlog/send.ts';
 import { flagHandlers } from '../flags/control.ts';
 import { findShardSupport } from '../compose.ts';
 import type { FlagStore } from '../flags/store.ts';
@@ -24,7 +23,7 @@ import { AccessServer } from './remote-access.ts';
 import { endedResults, resolveMessageId } from './results.ts';
 import { socketRequest } from './socket-request.ts';
 import type { LoggedOutput, OutputLog } from '../subscriptions.ts';
-import type { FleetDefinition } from '../types.ts';
+import type { FleetDefinition, SendWithChosenId } from '../types.ts';
 import { Jobs } from '../users/jobs.ts';
 import { type ServedTokens, type UserService, withSignalContract } from '../users/methods.ts';
 import {

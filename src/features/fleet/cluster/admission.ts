@@ -1,6 +1,6 @@
 /**
  * Admits a starting node to its cluster by adding it to the roster, the table of nodes in PostgreSQL. A node is rejected if its
- * database cannot commit, its name is taken, its clock is skewed, or it cannot work with a node of an earlier release.
+ * database cannot commit, its name is taken, its clock is skewed, or it cannot work with a node of a lower format.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ClosedError, SkeinError } from '../../../core/kernel/index.ts';
@@ -46,8 +46,9 @@ export async function enterRoster(
   const seenExpiries = new Map<string, number>();
   const blockers = new Set<string>();
   for (; ; await sleep(POLL_MS)) {
-    if (blockers.size > 0 && signal?.aborted === true)
+    if (blockers.size > 0 && signal?.aborted === true) {
       throw new ClosedError(`the node ${entry.name} was stopped while it waited`);
+    }
     const isAdmitted = await database.transaction(async (transaction) => {
       // The row lock serializes nodes that start at the same time.
       await transaction.query('SELECT 1 FROM skein.cluster_fleet WHERE name = $1 FOR UPDATE', [fleet.name]);

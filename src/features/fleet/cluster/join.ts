@@ -37,7 +37,7 @@ export interface JoinOptions extends ClusterOptions {
   /** The message fields that the fleet's contracts mark as `encrypted`, that is, to be encrypted at rest. */
   readonly encryptedFields?: readonly string[];
   readonly onEvent?: ((event: ClusterEvent) => void) | undefined;
-  /** Ends the wait for a node of an earlier release. */
+  /** Ends the wait for a node that works alone. */
   readonly signal?: AbortSignal;
   /** Called once PostgreSQL has answered. */
   readonly onConnected?: (() => void) | undefined;

@@ -326,8 +326,9 @@ function serveNodeBacklog(
     submit: (input) => partitions.calls.submit(input),
     async checkNodes() {
       const earlier = (await node.nodes()).find((one) => isLive(one) && one.format < FORMAT);
-      if (earlier !== undefined)
+      if (earlier !== undefined) {
         throw new Error(`one was refused, and becomes a dead letter once the node ${earlier.name} is upgraded`);
+      }
     },
     warn: (detail) => node.report('warn', detail),
     stopping: stopping.signal,

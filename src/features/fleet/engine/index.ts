@@ -248,3 +248,7 @@ export type { Execution } from './execution/execution.ts';
 export { type MapItem, runInTool, TOOL_KEYS, type ToolScope } from './operations/map-items.ts';
 export { askFlow } from './ask.ts';
 export { eraseTransactions } from './transactions/transaction-table.ts';
+export type { toPostgresClient } from './transactions/caller-transaction.ts';
+export type { afterMicrotasks } from './execution/call-sites.ts';
+export type { DURABLE_PROVIDER } from './spending/ai-sdk-calls.ts';
+export { FLOW_ACTOR, USER_TABLE } from './core/index.ts';

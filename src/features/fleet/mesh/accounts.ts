@@ -4,7 +4,7 @@
  * spans.
  */
 import { randomUUID } from 'node:crypto';
-import { canonicalJson, type Json, errorMessage, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
+import { canonicalJson, type Json, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
 import type { TraceContext } from '../../../core/ports/index.ts';
 import type { GatherRequest, GatherTarget } from '../../../platform/gather-types.ts';
 import { failWith, type Span, startSpan } from '../../../platform/tracing/spans.ts';

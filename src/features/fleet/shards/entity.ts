@@ -86,8 +86,9 @@ export function entity(name: string, schema: EntitySchema): Entity {
       const { entity: id, changes, holder, action, ttlMs = 0, sender, erasedVersion } = request;
       const { state: before, message, now } = ctx;
       if (erasedVersion !== undefined) {
-        if (before.fields === null)
+        if (before.fields === null) {
           ctx.emit(Changed, { entity: id, changes: null, value: null, version: erasedVersion + 1, by: null });
+        }
         return null;
       }
 

@@ -28,7 +28,7 @@ export function endErasureWait(home: string, fleet: string): void {
   rmSync(markPath(home, fleet), { force: true });
 }
 
-export function describeErasureWait(fleet: string): string {
+export function describeAwaitedList(fleet: string): string {
   return (
     `the fleet ${fleet} was restored, and may have users or members that were erased or revoked after its backup: run skein forget ` +
     '--apply FILE with the newest output of skein forget --list, or skein forget --none if there was nothing'
@@ -37,7 +37,7 @@ export function describeErasureWait(fleet: string): string {
 
 /** @throws SkeinError with the code `unavailable`. */
 export function refuseWhileAwaitingErasures(home: string, fleet: string): void {
-  if (isAwaitingErasures(home, fleet)) throw new SkeinError('unavailable', describeErasureWait(fleet));
+  if (isAwaitingErasures(home, fleet)) throw new SkeinError('unavailable', describeAwaitedList(fleet));
 }
 
 function markPath(home: string, fleet: string): string {

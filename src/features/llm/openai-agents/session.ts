@@ -6,7 +6,7 @@
 import { awaitOwnIo } from '../../fleet/engine/execution/context-services.ts';
 import { isDeepStrictEqual } from 'node:util';
 import type { AgentInputItem, OpenAIResponsesCompactionOwnershipAwareSession, RunContext, Session } from '@openai/agents';
-import { NonRetryableError } from '../../fleet/engine/failures.ts';
+import { NonRetryableError } from '../../fleet/engine/definition/agent.ts';
 import { isShared } from '../context-changes.ts';
 import { toModelUsage } from './model.ts';
 import type { RunScope } from './scope.ts';

@@ -48,7 +48,7 @@ it.for([
   const app = await open({ agents: [idle] });
   await joined(app, { members: ['far'], offers: [Vote], answer: () => 'yes' });
   refuse(FlowClient, 'charge', matches, BROKEN);
-  await expect(app.mesh.gather(Vote, {})).rejects.toThrow(`has run, but the ${what}`);
+  await expect(app.mesh.gather(Vote, {})).rejects.toThrow(`has run, but the ${String(what)}`);
 });
 
 it('starts no timed broadcast before the ledger names its sender', async () => {

@@ -247,3 +247,8 @@ export { anonymousUser, endUser } from './users.ts';
 export type { asTextPart, convertsOutputs } from '../../../../migrations/features/fleet/engine/core/record-version-1.ts';
 export type { possibleOwners } from '../../../../migrations/features/fleet/engine/core/unhashed-states.ts';
 export { nextAttempt, outlastsOutages } from './handlers/retries.ts';
+export type { HolderState } from './leases.ts';
+export type { isMessageAccount } from './limits/payers.ts';
+export type { Stall } from './reports/stalls.ts';
+export type { erasureNotice, entityRequestType } from './entities.ts';
+export type { encodeMessageRecord } from './items.ts';

@@ -126,7 +126,7 @@ async function startOrBlock(event: CallEvent, prompt: unknown): Promise<void> {
 
 async function checkTokenless(event: object): Promise<void> {
   try {
-    if (isTokenless(event as TokenlessCall)) checkPlainCall((event as CallEvent).modelId ?? '');
+    if (isTokenless(event)) checkPlainCall((event as CallEvent).modelId ?? '');
   } catch {
     await new Promise(() => {});
   }
@@ -158,8 +158,9 @@ function end(event: CallEvent): void {
 
 /** Ends what is still open of an SDK function's call. */
 function fail(callId: string, wasBilled: boolean): void {
-  for (const [id, call] of plainCallObserver()?.open ?? [])
+  for (const [id, call] of plainCallObserver()?.open ?? []) {
     if (id === callId || id.startsWith(`${callId} `)) call.fail(wasBilled);
+  }
 }
 
 /** Identifies a batch of an embedding call across retries, which the SDK's own id does not. */

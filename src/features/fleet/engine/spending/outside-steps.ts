@@ -3,11 +3,17 @@
  * only if no budget applies and no replay can repeat it: in an at-most-once handler, or in one without durable operations.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
+import type { SpendReport } from '../definition/context.ts';
 import type { Execution } from '../execution/execution.ts';
+import type { RunEnvironment } from '../execution/run-environment.ts';
 import { NonRetryableError } from '../failures.ts';
-import type { RunSpending } from './run-spending.ts';
 
 const REMEDY = 'call it in ctx.step, or through durable or durableRun';
+
+interface HandlerSpending {
+  readonly environment: () => RunEnvironment;
+  report(step: null, report: SpendReport): void;
+}
 
 const handlers = new AsyncLocalStorage<OutsideSteps>();
 
@@ -19,13 +25,13 @@ export function runningHandler(): OutsideSteps | undefined {
 
 /** The code of one run of a handler that is in no step. */
 export class OutsideSteps {
-  readonly spending: RunSpending;
+  readonly spending: HandlerSpending;
   /** Set once that code has used a model SDK. */
   calls: object | undefined;
   readonly #execution: Execution;
   #calledModel: string | undefined;
 
-  constructor(execution: Execution, spending: RunSpending) {
+  constructor(execution: Execution, spending: HandlerSpending) {
     this.#execution = execution;
     this.spending = spending;
   }

@@ -12,6 +12,7 @@ import {
   canonicalJson,
   errorMessage,
   getField,
+  type Id,
   type Json,
   sha256Hex,
   SkeinError,
@@ -154,7 +155,7 @@ export class Delegations {
   }
 
   /** A user's answer becomes the result of a message of theirs, so that it is exported and erased with them. */
-  async #storeResult(task: Task, result: MeshDelegateResult, id: string): Promise<unknown> {
+  async #storeResult(task: Task, result: MeshDelegateResult, id: Id): Promise<unknown> {
     const { user } = task;
     if (user === undefined) return this.#store(task, finalRecords(task, result));
     const value = { kind: 'keep', type: Delegate.type, data: result as unknown as Json, options: null, agent: '', message: '' };

@@ -93,8 +93,9 @@ export class Holds {
     }
 
     const { demand } = transfer;
-    if (this.#canNeverFit(account, demand, now))
+    if (this.#canNeverFit(account, demand, now)) {
       return this.#send(from, { is: 'claim', do: 'answer', claim, account, state: 'refused' }, now, out);
+    }
     const isGranted = fits(demand, this.#findRoom(account, now));
     const hold = { claim, account, demand, ...(from !== undefined && { from }), isGranted };
     this.load(hold);
