@@ -12,11 +12,11 @@ it('lists the commit of every release in the changelog', () => {
   expect(Object.keys(RELEASES)).toEqual(versions.slice(1).toReversed());
 });
 
-it('has one test that needs the release, among those for which CI builds it', () => {
+it('needs the release only in tests for which CI builds it', () => {
   const files = listTestFiles().filter(
     (file) => !import.meta.filename.endsWith(file) && readFileSync(file, 'utf8').includes('with SKEIN_TEST_RELEASED'),
   );
-  expect(files.map(findOwner)).toEqual(['cluster']);
+  expect(files.map(findOwner)).toEqual(['cluster', 'cluster']);
 });
 
 it('never allows a skip of that test, even if its suite is on the list of allowed skips', () => {
