@@ -83,6 +83,21 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the mesh of a cluster', 
     expect(value.ledgers.length).toBe(1);
   });
 
+  it('acts across nodes without NATS, from a node and from a client', async () => {
+    const cluster = await create();
+    const { definition, commits } = edge();
+    const open = (node) => cluster.open(definition, { node, nats: undefined });
+    const [a, b] = [await open('a'), await open('b')];
+    await joined({ home: a.home, members: ['x'] });
+    await until(async () => (await b.mesh.members()).length === 3);
+
+    const result = await actInTime(b.mesh, { to: 'blue' });
+    expect(committed(result)).toEqual(['gateway@a', 'gateway@b', 'x']);
+    expect(commits.filter(({ id }) => id === result.id)).toHaveLength(2);
+    const client = await connectFleet({ store: cluster.store, home: cluster.directory });
+    expect(committed(await actInTime(client.mesh, { to: 'green' }))).toEqual(['gateway@a', 'gateway@b', 'x']);
+  });
+
   it("runs an agent's actions only on nodes with its labels, heals the agent from another node, and obeys its halt", async () => {
     const cluster = await create();
     let isBroken = false;

@@ -90,14 +90,20 @@ function startProgram(cwd, args) {
   return program;
 }
 
+/** Makes `skein` the previous release for the files in `old/`, and returns its command. */
+function linkRelease(cluster) {
+  const bin = realpathSync(released);
+  mkdirSync(join(cluster.directory, 'old'));
+  symlinkSync(bin.slice(0, bin.lastIndexOf('/skein/dist/')), join(cluster.directory, 'old/node_modules'));
+  return bin;
+}
+
 describe.skipIf(!hasCluster || released === undefined)('with SKEIN_TEST_RELEASED, PostgreSQL and NATS', () => {
   const servers = useCluster({ ownServers: true });
 
   it('a rolling upgrade under load loses and doubles nothing, and keeps its members', { timeout: 900_000 }, async () => {
     const cluster = await servers.create({ partitions: 6, leaseMs: 20_000 });
-    const bin = realpathSync(released);
-    mkdirSync(join(cluster.directory, 'old'));
-    symlinkSync(bin.slice(0, bin.lastIndexOf('/skein/dist/')), join(cluster.directory, 'old/node_modules'));
+    const bin = linkRelease(cluster);
     const earlier = {
       file: cluster.write('old/fleet.mjs', FLEET),
       cli: [bin],
@@ -222,5 +228,45 @@ describe.skipIf(!hasCluster || released === undefined)('with SKEIN_TEST_RELEASED
     expect(command.child.exitCode, command.output).toBe(0);
     const verified = await cluster.skein(['verify', '--all', '--home', nodes[1].home]);
     expect(verified.code, verified.stdout + verified.stderr).toBe(0);
+  });
+
+  it('without NATS, new nodes wait for the old one to stop, and then finish its messages', { timeout: 300_000 }, async () => {
+    const cluster = await servers.create({ partitions: 4, leaseMs: 20_000 });
+    const cli = [linkRelease(cluster)];
+    const service = await startService();
+    const source = FLEET.replace(/ +sources: .*\n/, '');
+    const env = { SKEIN_NATS: '', SKEIN_API_TOKEN: API_TOKEN, SERVICE: service.url };
+    const ports = await Promise.all(NODES.map(freePort));
+    const finished = new AbortController();
+    onTestFinished(() => finished.abort());
+    const apis = ports.map((port) => apiClient([`http://127.0.0.1:${port}`], finished.signal));
+    const up = (file, n, options = {}) =>
+      cluster.up(file, { node: NODES[n], env, args: ['--listen', `${ports[n]}`], ...options });
+
+    const old = await up(cluster.write('old/fleet.mjs', source), 0, { cli });
+    const names = Array.from({ length: 8 }, (_, n) => `waiting-${n}`);
+    const ids = [];
+    for (const name of names) ids.push((await apis[0]('/messages', { contract: 'order', data: { name, text: name } }, name)).id);
+    await until(() => service.calls.length === names.length);
+
+    const file = cluster.write('fleet.mjs', source);
+    const waiting = new AbortController();
+    const probe = cluster.join('shop', { nats: undefined, signal: waiting.signal });
+    const starting = Promise.all([up(file, 1), up(file, 2)]);
+    await until(() => cluster.events.some(({ change }) => change === 'waiting'));
+    waiting.abort();
+    await expect(probe).rejects.toMatchObject({ code: 'closed' });
+    expect(await old.kill()).toBe(0);
+    await starting;
+    await cluster.balanced(2);
+
+    for (const [n, id] of ids.entries()) {
+      await apis[1](`/messages/${id}/signals/go`, { data: null });
+      expect((await apis[2](`/messages/${id}/result?wait=60`)).result).toEqual({ input: names[n], output: names[n] });
+    }
+    const effects = new Map(service.calls.map(({ key, what }) => [key, what]));
+    expect([...effects.values()].toSorted()).toEqual(
+      ['charge', 'ship'].flatMap((step) => names.map((name) => `${step} ${name}`)),
+    );
   });
 });

@@ -81,7 +81,7 @@ export function entityTests(newPlace) {
     expect(await app.call(Try, null)).toBe('leased');
   });
 
-  it('releases a lease whose work has failed while its handler goes on, and replays that handler', async () => {
+  it('releases a lease whose work has failed while its handler continues, and replays that handler', async () => {
     const app = await withHandler(async (ctx) => {
       const first = await Account.lease(ctx, 'acme', () => ctx.step('charge', decline)).catch((error) => error.message);
       await ctx.waitForSignal('go');

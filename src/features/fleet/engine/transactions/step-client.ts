@@ -52,7 +52,7 @@ export class StepClient<C extends PostgresClient> {
     return this.#running > 0 ? null : performance.now() - this.#usedAt;
   }
 
-  /** Makes further queries fail, because the connection may soon be in somebody else's transaction. */
+  /** Makes further queries fail, because the connection may soon be in another step's transaction. */
   close(reason?: unknown): void {
     this.#closedBy ??= reason ?? new InvalidOptionError('the client of ctx.transaction was used after its function had ended');
   }
