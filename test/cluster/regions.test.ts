@@ -112,7 +112,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a region with its own da
         ),
       ),
     ];
-    const us = await cluster.open(clinic({ agents }), { node: 'us', labels: US });
+    const us = await cluster.open(clinic({ agents }), { node: 'us', labels: US, regionStores: { us: 'main' } });
     const paris = await cluster.open(clinic({ agents }), inEu);
     await cluster.balanced(2);
     const text = MARKER;
