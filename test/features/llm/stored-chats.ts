@@ -59,7 +59,7 @@ export function storedChatTests(sdk, open) {
   it.each([
     ['text', []],
     ['a large file', [{ type: 'file', mediaType: 'image/png', url: `data:image/png;base64,${'A'.repeat(200_000)}` }]],
-  ])('a message with %s that is stopped before its turn began stays in the history', async (_, files) => {
+  ])('a message with %s that is stopped before its turn began stays in the history, but in no prompt', async (_, files) => {
     const isBusy = Promise.withResolvers();
     const isFree = Promise.withResolvers();
     const onMessage = ({ chat }) => chat === 'other' && (isBusy.resolve(), isFree.promise);
@@ -84,9 +84,34 @@ export function storedChatTests(sdk, open) {
     await other;
     await (await page()).sendMessage({ text: 'last' });
     expect(lines(await history())).toEqual([...exchanges('first'), 'Quixobar', ...exchanges('last')]);
-    expect(prompt()).toContain('Quixobar');
+    expect(prompt()).not.toContain('Quixobar');
     await chats.delete('a', 'main');
     expect(JSON.stringify(await app.exportUser('a'))).not.toContain('Quixobar');
+  });
+
+  it.each(['stop', 'new message'])('a message that the policy holds does not reach the model after a %s', async (ending) => {
+    const policy = `@approval("a person reads this first")
+      forbid (principal, action == Action::"app.event.support.v1", resource) when { context.input.text like "*Quixobar*" };`;
+    const { app, request, history, page, prompt } = await setUp({}, { policy });
+    const { body } = await request('a', '', { id: 'main', message: textMessage('m1', 'user', 'Quixobar') });
+    await expect.poll(() => app.approvals(), POLLING).toHaveLength(1);
+    if (ending === 'stop') await request('a', '/main/stop', {});
+    await body.cancel();
+
+    await (await page()).sendMessage({ text: 'last' });
+    expect(lines(await history())).toEqual(['Quixobar', ...exchanges('last')]);
+    expect(prompt()).not.toContain('Quixobar');
+  });
+
+  it.each([
+    ['unfinished', [{ id: 'x', exchange: { text: 'Quixobar', answer: 'Yes' } }]],
+    ['skeinChange', { add: [{ id: 'x', messageId: 'x', messages: [textMessage('x', 'user', 'Quixobar')] }] }],
+  ])('a user cannot write earlier turns, which no rule on the text reads, through the field %s', async (field, value) => {
+    const { app, support, say, prompt } = await setUp();
+    const sent = app.forUser('a').call(support.contract, { chat: 'main', text: 'hi', [field]: value });
+    await expect(sent).rejects.toThrow(`a user cannot set its field "${field}"`);
+    await say('a', 'last');
+    expect(prompt()).not.toContain('Quixobar');
   });
 
   it('users with the same chat id neither see nor wait for each other, also through another agent', async () => {
@@ -154,7 +179,8 @@ export function storedChatTests(sdk, open) {
     await (await request('b', '', { id: key, messages: [textMessage('1', 'user', 'posted')] })).text();
     expect(prompt()).toContain('posted');
     expect(JSON.stringify([named, prompt(), await chats.messages('b', key), await chats.list('b')])).not.toContain('secret');
-    await asOther({ chat: 'own', unfinished: [{ id: chat.lastMessage.id, exchange: { text: 'x', answer: 'y' } }] });
+    const unfinished = [{ id: chat.lastMessage.id, exchange: { text: 'x', answer: 'y' } }];
+    await app.call(support.contract, { chat: 'own', user: 'b', text: 'hi', unfinished });
     await chats.delete('b', 'own');
     await chats.delete('b', key);
     await chat.sendMessage({ text: 'again' });

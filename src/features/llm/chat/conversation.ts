@@ -216,7 +216,8 @@ export class Conversation {
   }
 
   /** The user's message of an open turn, or undefined if the turn has not started. */
-  async #readQuestion({ id, state }: ThreadMessage): Promise<Question | undefined> {
+  async #readQuestion({ id, state, isHeld }: ThreadMessage): Promise<Question | undefined> {
+    if (isHeld === true) return undefined;
     const signal = state === 'queued' || state === 'delayed' ? AbortSignal.timeout(PROMPT_WAIT_MS) : undefined;
     const values: unknown[] = [];
     try {
@@ -244,10 +245,10 @@ export class Conversation {
 
   /** Summarizes a turn that was stopped or has failed, for the model's history. Returns null if it has completed after all. */
   async #summarize(turn: TurnInfo): Promise<UnfinishedTurn | null> {
-    const { question: written, chunks, state } = await this.read(turn.id);
+    // Only a turn that has begun has passed the policy, and only such a turn has its question in its stream.
+    const { question, chunks, state } = await this.read(turn.id);
     const parts = buildUiParts(chunks).filter((part) => !isSubAgentText(part));
     if (state === 'completed') return null;
-    const question = written ?? unbegunQuestion(messagesInOrder(await this.threads()).find(({ id }) => id === turn.id));
     const identity = { id: turn.id, messageId: String(turn.attributes.messageId), replaces: turn.attributes.replaces === true };
     // If a turn failed without calling a tool, leave its text out of the history. The model may have rejected that text, for
     // example as too long, and every later turn would then fail too.
@@ -258,10 +259,10 @@ export class Conversation {
   }
 }
 
-/** The user's message of a turn that has ended before it began. An import or a deletion has none. */
-function unbegunQuestion(turn: ThreadMessage | undefined): Question | undefined {
-  const message = turn?.data as unknown as StoredMessage | undefined;
-  return message?.skeinChange === undefined ? message : undefined;
+/** For the page only: the user's message of a turn that has ended before it began. An import or a deletion has none. */
+function unbegunQuestion(turn: ThreadMessage): Question | undefined {
+  const message = turn.data as unknown as StoredMessage;
+  return message.skeinChange === undefined ? message : undefined;
 }
 
 export function isOpen({ state }: { readonly state: string }): boolean {

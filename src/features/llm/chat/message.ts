@@ -59,5 +59,6 @@ export function chatContract(name: string, isGroup = false, stableKeys = false):
   const keys = { orderingKey: 'chat', user: 'user', statePerUser: false, stableKeys };
   const contract = defineContract(name, schema, { ...keys, result: Type.String() });
   const threads: Threaded['threads'] = isGroup ? 'group' : 'private';
-  return Object.freeze({ ...contract, hash: contract.hash, resultHash: contract.resultHash, threads });
+  const historyFields: Threaded['historyFields'] = ['unfinished', 'skeinChange'];
+  return Object.freeze({ ...contract, hash: contract.hash, resultHash: contract.resultHash, threads, historyFields });
 }

@@ -12,6 +12,7 @@ import { askHostActor } from '../../../../platform/ask.ts';
 import { ownsCommonAddress } from '../../../../migrations/features/fleet/engine/unscoped-messages.ts';
 import { hasExpired } from './chosen-ids.ts';
 import { isReceiptForOther, namedUser, receiptAnswer, threadMode } from '../core/index.ts';
+import { findHistoryField } from '../core/threads.ts';
 import type { Input } from './input.ts';
 import type { MessageAccess, MessagePart } from './message-access.ts';
 import { readParts } from './message-parts.ts';
@@ -120,9 +121,13 @@ export function userOfInput(contract: Contract, { value, options }: Input): stri
   return namedUser(contract, value) ?? options?.user;
 }
 
-/** Throws if the data names another user than `user`, a `userKey`. */
+/** Throws if the data names another user than `user`, a `userKey`, or would write the earlier turns of a chat. */
 export function requireUser(contract: Contract, data: unknown, user: string | undefined): void {
   if ((namedUser(contract, data) ?? user) !== user) {
     throw new InvalidDataError(`${contract.type} was not sent: its field "${contract.user}" names another user than its sender`);
+  }
+  const field = findHistoryField(contract, data);
+  if (field !== undefined) {
+    throw new InvalidDataError(`${contract.type} was not sent: a user cannot set its field "${field}", so leave that out`);
   }
 }

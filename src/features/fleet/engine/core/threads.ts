@@ -23,6 +23,8 @@ const TIME_MAX = 2 ** 48;
 /** Marks a contract whose ordering keys are threads. With `private`, a message with a user goes to their own thread. */
 export interface Threaded {
   readonly threads?: 'private' | 'group';
+  /** The fields that write a thread's earlier turns, which an end user may not set. */
+  readonly historyFields?: readonly string[];
 }
 
 /** Where a message stands in its thread. `user` is a hash. */
@@ -30,6 +32,10 @@ export type ThreadPlace = Readonly<{ key: string; name: string; user: string; at
 
 export function threadMode(contract: Contract | undefined): Threaded['threads'] {
   return (contract as Threaded | undefined)?.threads;
+}
+
+export function findHistoryField(contract: Contract, data: unknown): string | undefined {
+  return (contract as Threaded).historyFields?.find((field) => getField(data, field) !== undefined);
 }
 
 export function hasThreads(agent: { readonly offers?: readonly Contract[] } | undefined): boolean {

@@ -23,8 +23,16 @@ export type ReadThreads = Asker<ThreadQueries, 'read'>;
 
 export type ListedThread = Readonly<{ name: string; at: number }>;
 
-/** `data` is set for a message that has ended before its handler wrote anything. */
-export type ThreadMessage = Readonly<{ id: string; at: number; state: string; attributes: Attributes; data?: Json }>;
+export interface ThreadMessage {
+  readonly id: string;
+  readonly at: number;
+  readonly state: string;
+  readonly attributes: Attributes;
+  /** Set if it has ended before its handler wrote anything. The policy may not have read it. */
+  readonly data?: Json;
+  /** Set if it waits, as for an approval, and its handler has written nothing. */
+  readonly isHeld?: boolean;
+}
 
 /** A thread's state is a list with an entry for each message. `isKept` says that a stream of the thread has its content too. */
 export interface ThreadEntry {

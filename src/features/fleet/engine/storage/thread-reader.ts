@@ -83,6 +83,7 @@ export class ThreadReader {
       if (part === undefined) return [];
       const { state, attributes = {} } = part;
       if (!indexed.has(id) && !this.#unindexed.isTurn(id, attributes, all)) return [];
+      if (state === 'waiting' && part.batches === undefined) return [{ id, at, state, attributes, isHeld: true }];
       const isUnwritten = part.error !== undefined && part.batches === undefined;
       return [{ id, at, state, attributes, ...(isUnwritten && (await this.#unwrittenData(agent, id))) }];
     };
