@@ -173,7 +173,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       stopIndexing = keepIndexed(home, name, join(directory, 'store.db'));
       // In the background, delete the stored `ctx.learn` requests that will never be learned.
       void memory.pending.sweep({ host: flow.host, stopping: stopping.signal });
-      await finishErasures(directory, holders, warn);
+      for (const detail of await finishErasures(name, directory, holders)) warn(`an erasure is incomplete: ${detail}`);
       if (definition.retention !== undefined) {
         stopExpiring = (await import('../retention/keep-expiring.ts')).keepRecordsExpiring(definition, {
           partitions: async () => [

@@ -27,13 +27,25 @@ import type { ThreadDeletion } from '../engine/storage/thread-queries.ts';
 import { readState } from '../engine/storage/state-text.ts';
 import { noteId } from './erasure-file.ts';
 import { idsOfRecord } from './ownership.ts';
-import type { ChatNote, Holders, PartitionTask, Subject, ThreadTask, PartitionTasks, ThreadPhases, ChatState } from './types.ts';
+import type {
+  ChatNote,
+  Holders,
+  PartitionTask,
+  RepeatOptions,
+  Subject,
+  ThreadTask,
+  PartitionTasks,
+  ThreadPhases,
+  ChatState,
+} from './types.ts';
 import { readLinks, scanRecords, UserData } from './user-data.ts';
 
 const STOP_MS = 30_000;
 const POLL_MS = 50;
 const BATCH = 100;
 const MARK = 'deleted-chat/';
+
+class TurnNotStoppedError extends SkeinError {}
 
 /** `earlier` is the note of the deletion that this one repeats. */
 export async function deleteThread(
@@ -52,9 +64,13 @@ export async function deleteThread(
   const repeat = async (isDone: () => Promise<boolean>): Promise<void> => {
     for (let round = 0; !(await isDone()); round++) {
       if (round > 0 && performance.now() > until) {
-        throw new SkeinError('unavailable', 'the chat was not deleted, because one of its turns has not stopped: try again', {
-          retryable: true,
-        });
+        throw new TurnNotStoppedError(
+          'unavailable',
+          'the chat was not deleted, because one of its turns has not stopped: try again',
+          {
+            retryable: true,
+          },
+        );
       }
       await sleep(POLL_MS);
     }
@@ -81,7 +97,11 @@ export async function deleteThread(
 }
 
 /** Repeats the deletions that a crash has interrupted, or that a restore has undone. Returns notes about those that remain. */
-export async function repeatDeletions(holders: Holders, chats: readonly ChatNote[], isRunning: boolean): Promise<string[]> {
+export async function repeatDeletions(
+  holders: Holders,
+  chats: readonly ChatNote[],
+  { isRunning, needsAllHolders }: RepeatOptions,
+): Promise<string[]> {
   const { partitions, backlogs, nodes } = holders;
   const unreached: string[] = [];
   for (const chat of await findUndeletedChats(partitions, chats)) {
@@ -103,6 +123,8 @@ export async function repeatDeletions(holders: Holders, chats: readonly ChatNote
       const owners = states.flatMap(({ owner, isShared }) => (isShared ? [] : [owner]));
       await deleteThread(holders, { job: chat.chat, user: chat.user, ids: chat.ids, owners }, chat, isRunning ? STOP_MS : 0);
     } catch (error) {
+      // A turn that is slow to stop needs the running fleet.
+      if (needsAllHolders === true && !(error instanceof TurnNotStoppedError)) throw error;
       unreached.push(isRunning ? errorMessage(error) : `the fleet's next start deletes a chat again: ${errorMessage(error)}`);
     }
   }

@@ -24,6 +24,7 @@ import type {
   Holder,
   Holders,
   Links,
+  RepeatOptions,
   Subject,
   Traces,
   UserErasure,
@@ -46,11 +47,9 @@ const CALLED_ELSEWHERE = 'their messages called another fleet or shard, which ke
 
 type TracedSubject = Subject & { readonly traces: Traces };
 
-export interface EraseOptions {
+export interface EraseOptions extends RepeatOptions {
   /** Who requested the erasure, for the ledger. */
   readonly by: string;
-  /** False if no host is running that could stop open messages. */
-  readonly isRunning: boolean;
   /** Set if it follows from another erasure, which is repeated or came from a calling fleet: the fleets that it has reached. */
   readonly via?: readonly string[];
 }
@@ -71,7 +70,7 @@ export async function eraseUser(holders: Holders, erasure: ErasureNote, options:
 }
 
 async function runPhases(holders: Holders, erasure: ErasureNote, options: EraseOptions): Promise<UserErasure> {
-  const { by, isRunning, via } = options;
+  const { by, isRunning, via, needsAllHolders } = options;
   const requests = new HolderRequests();
   const { partitions, nodes } = holders;
   await requests.all(nodes, { do: 'note', erasure, phase: 'begin' });
@@ -102,7 +101,9 @@ async function runPhases(holders: Holders, erasure: ErasureNote, options: EraseO
   const outcome =
     open.length > 0 || requests.hasFailed(partitions) ? 'open' : left.length + requests.problems.length > 0 ? 'left' : 'erased';
   const finish = { do: 'finish', subject, blobs, stoppedAt, outcome, by } as const;
+  if (needsAllHolders === true) requests.throwIfFailed();
   const finished = await requests.all(partitions, finish);
+  if (needsAllHolders === true) requests.throwIfFailed();
   left.push(...new Set(finished.flat()));
   const total = (field: 'records' | 'journaled' | 'entries'): number => erased.reduce((sum, one) => sum + one[field], 0);
   return {
@@ -167,7 +168,7 @@ export async function performFleetTask<Name extends keyof FleetTasks>(
     memories: ({ user, ids }) => listMemories(holders, user, ids),
     amend: (amendment) => amendMemory(holders, amendment),
     'delete-thread': ({ deletion }) => deleteThread(holders, deletion),
-    repeat: (notes) => repeatErasures(holders, notes, isRunning),
+    repeat: (notes) => repeatErasures(holders, notes, { isRunning }),
     follow: ({ erasure, by, via }) => followErasure(holders, erasure, { by, isRunning, via }),
   });
 }
@@ -210,7 +211,7 @@ async function mayBeOtherPerson(holders: Holders, erasure: ErasureNote): Promise
 export async function repeatErasures(
   holders: Holders,
   { erasures, chats = [] }: ErasureNotes,
-  isRunning: boolean,
+  options: RepeatOptions,
 ): Promise<string[]> {
   const unreached: string[] = [];
   const complete = await completeErasures(holders.partitions);
@@ -218,10 +219,10 @@ export async function repeatErasures(
   const latest = new Map(complete.toSorted((a, b) => a.at - b.at).map(({ user, at }) => [user, at]));
   for (const erasure of erasures.toSorted((a, b) => b.at - a.at)) {
     if (erasure.at <= (latest.get(erasure.user) ?? 0)) continue;
-    unreached.push(...(await eraseUser(holders, erasure, { by: 'an earlier request', isRunning, via: [] })).unreached);
+    unreached.push(...(await eraseUser(holders, erasure, { ...options, by: 'an earlier request', via: [] })).unreached);
     latest.set(erasure.user, erasure.at);
   }
-  return [...unreached, ...(await repeatDeletions(holders, chats, isRunning))];
+  return [...unreached, ...(await repeatDeletions(holders, chats, options))];
 }
 
 /**
@@ -369,6 +370,10 @@ class HolderRequests {
 
   get problems(): string[] {
     return [...this.#failures.values()];
+  }
+
+  throwIfFailed(): void {
+    if (this.#failures.size > 0) throw new Error(this.problems[0]);
   }
 
   hasFailed(holders: readonly object[]): boolean {

@@ -4,7 +4,15 @@
  */
 import type { OpenHost } from '../../../platform/open-host.ts';
 import { DropDead } from '../../../core/contracts/host.ts';
-import { checkArgument, checkOptions, is, errorMessage, type AnswerTo, type QuestionOf } from '../../../core/kernel/index.ts';
+import {
+  checkArgument,
+  checkOptions,
+  is,
+  errorMessage,
+  SkeinError,
+  type AnswerTo,
+  type QuestionOf,
+} from '../../../core/kernel/index.ts';
 import type { LocalRequest } from '../../../core/ports/index.ts';
 import { isContract } from '../../../core/protocol/index.ts';
 import { looksShortened, SHORTENED_ID, userHash, userKey } from '../../../core/protocol/user-key.ts';
@@ -18,17 +26,7 @@ import type { NodeData } from './node-data.ts';
 import { acceptMemberTokenOptions, acceptTokenOptions } from './token-options.ts';
 import type { LocalTokenRequests, TokenRequests, UserTokenMethods } from './token-types.ts';
 import type { TokenSource, UserTokens } from './tokens.ts';
-import type {
-  ErasureNotes,
-  FleetTask,
-  Holders,
-  UserErasure,
-  UserExport,
-  UserMethods,
-  PartitionTasks,
-  NodeTasks,
-  FleetTasks,
-} from './types.ts';
+import type { FleetTask, Holders, UserErasure, UserExport, UserMethods, PartitionTasks, NodeTasks, FleetTasks } from './types.ts';
 import type { ThreadDeletion } from '../engine/storage/thread-queries.ts';
 import { type Asker, dispatchRequest } from '../../../platform/ask.ts';
 
@@ -197,20 +195,23 @@ export function userFields({ agents }: Pick<FleetDefinition, 'agents'>): Record<
 }
 
 /**
- * Completes the erasures that are listed in `directory` but that the partitions have not finished, as after a crash or a restore.
- * `listed` limits it to an earlier reading of that list. It never rejects.
+ * Completes the erasures that an embedded fleet's `directory` lists but that it has not finished, as after a crash or a restore.
+ * Returns notes about the data that remains.
+ *
+ * @throws SkeinError if that fails, because the fleet would then serve erased data.
  */
-export async function finishErasures(
-  directory: string,
-  holders: () => Promise<Holders>,
-  warn: (detail: string) => void,
-  listed?: ErasureNotes,
-): Promise<void> {
+export async function finishErasures(fleet: string, directory: string, holders: () => Promise<Holders>): Promise<string[]> {
   try {
-    const notes = listed ?? (await import('./erasure-file.ts')).readRepeatable(directory);
-    const unreached = notes === null ? [] : await (await import('./erase.ts')).repeatErasures(await holders(), notes, true);
-    for (const detail of unreached) warn(`an erasure is incomplete: ${detail}`);
+    const notes = (await import('./erasure-file.ts')).readRepeatable(directory);
+    if (notes === null) return [];
+    const { repeatErasures } = await import('./erase.ts');
+    return await repeatErasures(await holders(), notes, { isRunning: true, needsAllHolders: true });
   } catch (error) {
-    warn(`the erasures in ${directory} could not be checked: ${errorMessage(error)}`);
+    throw new SkeinError(
+      'unavailable',
+      `the fleet ${fleet} has not started, because it could serve erased data: the erasures in ${directory} could not be ` +
+        `finished (${errorMessage(error)}). Correct that and start it again, which repeats them`,
+      { cause: error },
+    );
   }
 }

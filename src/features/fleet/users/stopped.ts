@@ -47,7 +47,7 @@ export function withStoppedFleet<T>(home: string, fleet: string, use: (users: Se
 /** Repeats the recorded erasures after a restore. Returns notes on what they could not erase. */
 export async function repeatStoppedErasures(home: string, fleet: string): Promise<string[]> {
   const erasures = readRepeatable(partitionDirectory(home, fleet, 0));
-  return erasures === null ? [] : withHolders(home, fleet, (holders) => repeatErasures(holders, erasures, false));
+  return erasures === null ? [] : withHolders(home, fleet, (holders) => repeatErasures(holders, erasures, { isRunning: false }));
 }
 
 /** Sends a task to a fleet's process, or carries it out in its files if it is not running. */

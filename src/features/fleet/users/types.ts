@@ -287,3 +287,10 @@ export interface Holders {
   readonly fields: Readonly<Record<string, string>>;
   readonly isCluster: boolean;
 }
+
+export interface RepeatOptions {
+  /** False if no host is running that could stop open messages. */
+  readonly isRunning: boolean;
+  /** Rejects if a holder fails, and leaves the erasure to be repeated. Default: the failure is named in `unreached`. */
+  readonly needsAllHolders?: boolean;
+}

@@ -6,7 +6,7 @@
 import { dirname } from 'node:path';
 import { ClosedError, errorMessage } from '../../../../core/kernel/index.ts';
 import { PolicyFiles } from '../../../../runtime/embedded/policy/files.ts';
-import { askOwnNode, finishErasures, userFields, userMethods, type UserService } from '../../users/methods.ts';
+import { askOwnNode, userFields, userMethods, type UserService } from '../../users/methods.ts';
 import { findUndeletedChats } from '../../users/delete-thread.ts';
 import { readRepeatable } from '../../users/erasure-file.ts';
 import type { NodeData } from '../../users/node-data.ts';
@@ -143,7 +143,13 @@ export function startUsers(
       if (!(error instanceof ClosedError)) warn(`the fleet's erasures could not be read: ${errorMessage(error)}`);
       return;
     }
-    if (listed !== null) await finishErasures(directory, holders, warn, listed);
+    if (listed === null) return;
+    try {
+      const unreached = await repeatErasures(await holders(), listed, { isRunning: true });
+      for (const detail of unreached) warn(`an erasure is incomplete: ${detail}`);
+    } catch (error) {
+      warn(`the erasures in ${directory} could not be checked: ${errorMessage(error)}`);
+    }
   };
   return {
     close,
@@ -168,7 +174,7 @@ export function startUsers(
         if (!(await hasErasuresToRepeat(node))) return null;
         const waits = 'the node waits for the erasures that a restore has undone';
         try {
-          const unreached = await repeatErasures(await holders(), await readPending(node), true);
+          const unreached = await repeatErasures(await holders(), await readPending(node), { isRunning: true });
           await clearCompleted();
           resume();
           if (await hasErasuresToRepeat(node)) return [waits, ...unreached.slice(0, 1)].join(': ');
