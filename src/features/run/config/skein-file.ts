@@ -120,20 +120,18 @@ const CommonAgentKeys = {
   limits: option('Limits for all attempts of this agent together.', AgentAmounts),
   scopes: option('Scopes such as `venue/x`. Halting one of them stops this agent.', Scopes),
 };
-const TokenPrice = (cacheRead: string) =>
-  Type.Object(
-    {
-      input: described('USD per million input tokens.', Usd),
-      output: described('USD per million output tokens.', Usd),
-      cacheRead: option(`USD per million input tokens read from the cache. Default: ${cacheRead}.`, Usd),
-      cacheWrite: option('USD per million input tokens written to the cache. Default: 1.25 times `input`.', Usd),
-    },
-    closed,
-  );
-const ListPrice = TokenPrice('a tenth of `input`');
+const TokenPrice = Type.Object(
+  {
+    input: described('USD per million input tokens.', Usd),
+    output: described('USD per million output tokens.', Usd),
+    cacheRead: option('USD per million input tokens read from the cache. Default: `input`.', Usd),
+    cacheWrite: option('USD per million input tokens written to the cache. Default: 1.25 times `input`.', Usd),
+  },
+  closed,
+);
 const AgentPrice = option(
   'Price in USD per million tokens, or of one attempt that reports no cost. Default: the reported cost, or list prices.',
-  Type.Union([Usd, TokenPrice('`input`')]),
+  Type.Union([Usd, TokenPrice]),
 );
 const QUOTED_PRESETS = PRESET_NAMES.map((name) => `\`${name}\``);
 
@@ -385,9 +383,9 @@ export const SkeinFile = Type.Object(
     ),
     prices: option(
       "Token prices for attempts that report no cost. A key is a part of a model's name. Default: list prices.",
-      Type.Unsafe<Record<string, Static<typeof ListPrice>>>({
+      Type.Unsafe<Record<string, Static<typeof TokenPrice>>>({
         type: 'object',
-        patternProperties: { '^\\S{1,200}$': ListPrice },
+        patternProperties: { '^\\S{1,200}$': TokenPrice },
         maxProperties: 256,
         ...closed,
       }),
@@ -593,7 +591,7 @@ function findProblems(value: unknown): Finding[] {
       reportUnknownKeys(agent, path, Object.keys(schema.properties));
       if (isRecord(agent)) reportUnknownKeys(agent.limits, [...path, 'limits'], Object.keys(AgentAmounts.properties));
       if (isRecord(agent) && kinds[0] !== 'command') {
-        reportUnknownKeys(agent.price, [...path, 'price'], Object.keys(ListPrice.properties));
+        reportUnknownKeys(agent.price, [...path, 'price'], Object.keys(TokenPrice.properties));
       }
       if (isRecord(agent) && kinds[0] === 'model') {
         reportUnknownKeys(agent.context, [...path, 'context'], Object.keys(AGENTS.model.properties.context.properties));

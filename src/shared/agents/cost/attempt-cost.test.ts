@@ -26,7 +26,8 @@ const TURN = { type: 'turn.completed', usage: { input_tokens: 1e6, cached_input_
 test.each([
   ['list prices', 'gpt-5', {}, 1_350_000, /^$/],
   ['its own token price', 'private', OWN, 2_400_000, /^$/],
-  ['the most specific of the prices', 'gpt-5', TABLE, 380_000, /^$/],
+  ['the most specific of the prices, which has no discount for the cache', 'gpt-5', TABLE, 1_100_000, /^$/],
+  ['a price for the cache', 'gpt-5', { prices: storedPrices({ gpt: { input: 1, output: 1, cacheRead: 0.1 } }) }, 380_000, /^$/],
   ['a flat price before the prices', 'gpt-5', { ...TABLE, attemptPrice: 500_000 }, null, /^$/],
   ['a flat price that is far too low', 'gpt-5', { attemptPrice: 100_000 }, null, /charged \$0.10.*about \$1.35/],
   ['a price of 0', 'gpt-5', { attemptPrice: 0 }, null, /^$/],

@@ -32,8 +32,8 @@ export interface CallTotals {
 /** The key of an agent's own `price`. It has a space, which no key of the `prices` setting can have. */
 const ANY_MODEL = 'any model';
 const NO_CALLS: CallTotals = { tokens: 0, cost: 0, unpricedTokens: 0 };
-/** The default prices of the cache, as multiples of the input price. */
-const FACTORS = { cacheRead: 0.1, cacheWrite: 1.25 };
+/** The default price of a cache write, as a multiple of the input price. A read has no default discount, because models differ. */
+const CACHE_WRITE_FACTOR = 1.25;
 
 export class CallTally {
   readonly #pricing: Pricing;
@@ -101,7 +101,7 @@ export function hasOwnTokenPrice({ prices }: Pricing): boolean {
 /** Converts the `prices` setting, which is in USD, to the form that a run stores, with the longest model name first. */
 export function storedPrices(prices: Readonly<Record<string, TokenRates>>): StoredPrice[] {
   return Object.entries(prices)
-    .map(([model, rates]) => storedPrice(model, { ...rates, cacheRead: rates.cacheRead ?? rates.input * FACTORS.cacheRead }, 1e6))
+    .map(([model, rates]) => storedPrice(model, rates, 1e6))
     .toSorted((a, b) => b.model.length - a.model.length);
 }
 
@@ -111,7 +111,7 @@ export function storedOwnPrice(price: TokenRates): StoredPrice[] {
 }
 
 function storedPrice(model: string, rates: TokenRates, scale: number): StoredPrice {
-  const { input, output, cacheRead = input, cacheWrite = input * FACTORS.cacheWrite } = rates;
+  const { input, output, cacheRead = input, cacheWrite = input * CACHE_WRITE_FACTOR } = rates;
   const micros = (rate: number): number => Math.round(rate * scale);
   return { model, input: micros(input), output: micros(output), cacheRead: micros(cacheRead), cacheWrite: micros(cacheWrite) };
 }
