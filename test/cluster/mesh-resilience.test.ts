@@ -57,6 +57,31 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, members on several nodes
     expect(await quarantined(b)).toEqual(['2:gateway.1@2']);
   });
 
+  it('have their quarantines in the ledger, even if their node is killed first and never returns', async () => {
+    const cluster = await servers.create({ partitions: 1 });
+    const source = `import { agent, defineContract, fleet, Type } from 'skein';
+      const Switch = defineContract('switch', Type.Object({ to: Type.String() }));
+      export default fleet({ name: 'edge', agents: [agent('gateway', { actions: [Switch], instances: 2 }, { commit() {} })] });`;
+    const file = cluster.write('fleet.ts', source);
+    const owner = await cluster.up(file, { node: 'a' });
+    const b = await cluster.up(file, { node: 'b' });
+    const { database } = await cluster.link();
+    const client = await connectFleet({ home: b.home, name: 'edge' });
+    await until(async () => (await client.mesh.members()).length === 4);
+
+    // The partition can commit nothing while its journal is locked.
+    await database.transaction(async (transaction) => {
+      await transaction.query('LOCK TABLE skein.journal IN EXCLUSIVE MODE');
+      await client.mesh.quarantine(['gateway.1@b']);
+      await client.mesh.quarantine(['gateway.2@b']);
+      await Promise.all([owner.kill('SIGKILL'), b.kill('SIGKILL')]);
+    });
+
+    await cluster.open(edge(2), { node: 'c' });
+    const query = "SELECT body->>'quarantined' AS count FROM skein.ledger WHERE body->>'sector' = 'sector/b' ORDER BY 1";
+    await expect.poll(() => database.query(query)).toEqual([{ count: '1' }, { count: '2' }]);
+  });
+
   it('commit once in each cascade, phase after phase', async () => {
     const cluster = await create();
     const commits = [];

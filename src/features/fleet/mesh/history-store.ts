@@ -26,7 +26,7 @@ export function historyStore(fleet: string, { home, cluster }: ReportPlace): His
       rows.delete(ownRow);
       return { own, others: [...rows.values()] };
     },
-    save: async (history) => void (await (await open()).storeSector(ownRow, history)),
+    save: async (history) => (await open()).storeSector(ownRow, history),
   };
 }
 

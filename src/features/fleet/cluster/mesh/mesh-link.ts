@@ -54,6 +54,13 @@ export class ClusterMeshLink implements MeshLink {
     () => this.#recordAndPrune(),
     (error) => this.#report('recording an operation of the mesh', error),
   );
+  readonly #recordQuarantines = oneAtATime(
+    () =>
+      this.#started!.tables.recordSectorEntries((key, entry) =>
+        appendToLedger(this.#node, `mesh-sector/${key}`, entry, this.#closed.signal),
+      ),
+    (error) => this.#report('recording the quarantines of the mesh', error),
+  );
   #started: { readonly tables: MeshTables; readonly handlers: LinkHandlers } | null = null;
   #starting: Promise<void> | null = null;
   #rootLease: RootLease | null = null;
@@ -105,13 +112,12 @@ export class ClusterMeshLink implements MeshLink {
 
   /**
    * Stores the sector's record of quarantined members, which are excluded from operations, and adds `entry` to the ledger of the
-   * first partition. It does not wait for that entry, so that quarantining works even while no node owns that partition.
+   * first partition. It does not wait for that entry, so that quarantining works even while no node owns that partition. If
+   * this node ends first, the root adds it.
    */
   async storeSector(record: SectorRecord, entry: Json): Promise<void> {
-    const key = await this.#started!.tables.storeSector(this.node, record);
-    appendToLedger(this.#node, `mesh-sector/${key}`, entry, this.#closed.signal).catch((error: unknown) =>
-      this.#report('recording the quarantines of the mesh', error),
-    );
+    await this.#started!.tables.storeSector(this.node, record, entry);
+    void this.#recordQuarantines();
   }
 
   /** Gives up the root lease, if this node has it. The next root continues the operations that are under way. */
@@ -224,10 +230,11 @@ export class ClusterMeshLink implements MeshLink {
     if (sector !== undefined) this.#root?.handle({ type: 'frame', node: sector.name, frame });
   }
 
-  /** On the root only: writes the finished operations to the ledger, and deletes those that are past the retention period. */
+  /** On the root only: writes quarantines and finished operations to the ledger, and deletes operations past their retention. */
   async #recordAndPrune(): Promise<void> {
     if (this.#root?.isRunning !== true) return;
     const { tables } = this.#started!;
+    await this.#recordQuarantines();
     const finished = this.#finished;
     this.#finished = null;
     for (const id of await tables.unrecorded()) {

@@ -10,6 +10,7 @@
  * A `session` is the id of one process lifetime of a node.
  */
 import { createHash } from 'node:crypto';
+import type { Json } from '../../../../core/kernel/index.ts';
 import { StoreError } from '../../../../core/ports/index.ts';
 import type { StoreCipher } from '../../../../runtime/embedded/crypto/store-cipher.ts';
 import { type Database, migrate } from '../../../../runtime/postgres/index.ts';
@@ -37,6 +38,10 @@ const SECTOR_MIGRATIONS = [
   )`,
 ];
 
+// `unrecorded` has the ledger entries of a row's writes, oldest first, until they are in the ledger. It is a component of its own,
+// because a node of the previous release refuses a higher version of `mesh-sector`.
+const SECTOR_ENTRY_MIGRATIONS = ['ALTER TABLE skein.mesh_sector ADD COLUMN unrecorded text[]'];
+
 const VALUE_MIGRATIONS = [
   'CREATE TABLE skein.mesh_value (fleet text, key text, record text NOT NULL, since float8, PRIMARY KEY (fleet, key))',
 ];
@@ -46,8 +51,9 @@ const VALUE_MIGRATIONS = [
  * record. It also must not have stored a higher revision, so that a delayed write cannot either.
  */
 const WRITE_SECTOR = `
-  INSERT INTO skein.mesh_sector AS s SELECT $1, $2, $3, $4, $5 WHERE ${isAliveSql('$3')}
-  ON CONFLICT (fleet, node) DO UPDATE SET session = $3, revision = $4, record = $5 WHERE s.session <> $3 OR s.revision <= $4
+  INSERT INTO skein.mesh_sector AS s SELECT $1, $2, $3, $4, $5, $6::text[] WHERE ${isAliveSql('$3')}
+  ON CONFLICT (fleet, node) DO UPDATE SET session = $3, revision = $4, record = $5, unrecorded = s.unrecorded || $6::text[]
+  WHERE s.session <> $3 OR s.revision <= $4
   RETURNING revision`;
 
 /** Takes the root lease under a new term, unless another live session has it. */
@@ -96,6 +102,7 @@ export class MeshTables {
   static async open(node: TableOwner): Promise<MeshTables> {
     await migrate(node.database, 'mesh', MIGRATIONS);
     await migrate(node.database, 'mesh-sector', SECTOR_MIGRATIONS);
+    await migrate(node.database, 'mesh-sector-entries', SECTOR_ENTRY_MIGRATIONS);
     await migrate(node.database, 'mesh-value', VALUE_MIGRATIONS);
     return new MeshTables(node, await node.cipher());
   }
@@ -162,12 +169,26 @@ export class MeshTables {
     return new Map(await Promise.all(rows.map(async ({ node, record }) => [node, await this.#decode(record)] as const)));
   }
 
-  /** Stores a node's quarantines or history. Returns a key that is unique to this write. */
-  async storeSector(node: string, record: object): Promise<string> {
+  /** Stores a node's quarantines or history. The same write keeps the ledger's `entry` for `recordSectorEntries`. */
+  async storeSector(node: string, record: object, entry?: Json): Promise<void> {
     const revision = ++this.#revision;
-    const rows = await this.#database.query(WRITE_SECTOR, [this.#fleet, node, this.#session, revision, this.#encode(record)]);
+    const unrecorded = entry === undefined ? null : [this.#encode({ key: `${this.#session}/${revision}`, entry })];
+    const values = [this.#fleet, node, this.#session, revision, this.#encode(record), unrecorded];
+    const rows = await this.#database.query(WRITE_SECTOR, values);
     if (rows.length === 0) throw new StoreError('busy', `the node ${node} has no lease`);
-    return `${this.#session}/${revision}`;
+  }
+
+  /** Passes each node's kept entries to `append` in order, and then deletes them. `key` is unique to an entry. */
+  async recordSectorEntries(append: (key: string, entry: Json) => Promise<void>): Promise<void> {
+    const query = 'SELECT node, unrecorded FROM skein.mesh_sector WHERE fleet = $1 AND cardinality(unrecorded) > 0';
+    const remove = 'UPDATE skein.mesh_sector SET unrecorded = array_remove(unrecorded, $3) WHERE fleet = $1 AND node = $2';
+    for (const { node, unrecorded } of await this.#database.query<{ node: string; unrecorded: string[] }>(query, [this.#fleet])) {
+      for (const text of unrecorded) {
+        const { key, entry } = (await this.#decode(text)) as { key: string; entry: Json };
+        await append(key, entry);
+        await this.#database.query(remove, [this.#fleet, node, text]);
+      }
+    }
   }
 
   /**
