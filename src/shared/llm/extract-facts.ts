@@ -48,8 +48,8 @@ export interface ExtractedFacts {
   readonly facts: readonly memory.LearnRequest[];
   /** The ids from `known` to erase. Null if the model has named none, which does not depend on `known`, as a replay requires. */
   readonly forget: readonly string[] | null;
-  /** What the model returned but cannot be stored. `reason` never quotes the fact, so it is safe to log. */
-  readonly rejected: readonly { readonly fact: unknown; readonly reason: string }[];
+  /** For each invalid fact, why it cannot be stored. A reason never quotes its fact. */
+  readonly rejected: readonly string[];
 }
 
 /**
@@ -73,18 +73,15 @@ export async function extractFacts(options: ExtractFactsOptions): Promise<Extrac
   const forgotten = known.filter(({ id }) => id !== undefined && forget.includes(id));
   const replaceable = known.filter((fact) => fact.isInOtherScope !== true && !forgotten.includes(fact));
   const checked = listed.map((fact) => toLearnRequest(fact, replaceable, now));
+  const rejected = checked.filter((request) => typeof request === 'string');
+  const valid = checked.filter((request) => typeof request !== 'string');
+
   const facts: memory.LearnRequest[] = [];
-  const rejected: { fact: unknown; reason: string }[] = [];
-  for (const [i, request] of checked.entries()) {
-    if (typeof request === 'string') {
-      rejected.push({ fact: listed[i], reason: request });
-    } else if (forgotten.some((fact) => repeats(request, fact))) {
-      rejected.push({ fact: listed[i], reason: 'the user has asked to forget it' });
-    } else if (checked.slice(i + 1).some((later) => typeof later !== 'string' && overrides(later, request))) {
-      rejected.push({ fact: listed[i], reason: 'the conversation gives a later value for its subject' });
-    } else if (![...facts, ...(request.replaces === undefined ? known : [])].some(({ text }) => text === request.text)) {
-      facts.push(request);
-    }
+  for (const [i, request] of valid.entries()) {
+    const isForgotten = forgotten.some((fact) => repeats(request, fact));
+    const isOutdated = valid.slice(i + 1).some((later) => overrides(later, request));
+    const isKnown = [...facts, ...(request.replaces === undefined ? known : [])].some(({ text }) => text === request.text);
+    if (!isForgotten && !isOutdated && !isKnown) facts.push(request);
   }
   return { facts, forget: forget.length === 0 ? null : forgotten.map(({ id }) => id!), rejected };
 }

@@ -2,7 +2,7 @@ import * as openai from '@openai/agents';
 import { chatStore } from 'skein/ai-sdk';
 import { fleet } from 'skein/fleet';
 import { chatAgent } from 'skein/openai-agents';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { scriptedModel } from '../../../examples/chat/scripted-model.ts';
 import { newHome, opened } from '../fleet/running-fleets.ts';
 import { site } from './chat-client.ts';
@@ -23,6 +23,12 @@ async function scripted(sdk) {
     return JSON.parse(chat.requests.at(-1).messages.at(-1).content);
   };
   return { ...chat, memory, tell, findId: (word) => memory.engrams().find(({ text }) => text.includes(word)).id };
+}
+
+function captureWarnings() {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  return () => warn.mock.calls.filter(([, type]) => type === 'SkeinWarning');
 }
 
 async function setUp(define, extraction = FACTS) {
@@ -162,11 +168,39 @@ describe.each(SDKS)('a chat with memory on $name', (sdk) => {
     ['has no budget left', FACTS, { budget: { tokens: 100 } }],
     ["has none of the chat's budget left", FACTS, { perKey: { budget: { tokens: 100 } } }],
   ])('the answer is kept if fact extraction %s', async (_, extraction, options) => {
+    const warnings = captureWarnings();
     const { app, say, stored } = await setUp((url) => sdk.chatAgent(url, {}, { memory: true, ...options }), extraction);
     const { id, text } = await say({ chat: 'a', user: 'ann', text: 'hello' });
     expect(text).toBe('You said: hello');
     expect(await stored()).toEqual([]);
-    expect(await app.describe(id)).toMatchObject({ state: 'completed', attributes: { memory: 'not-learned' } });
+    const attributes = { memory: 'not-learned', memoryReason: expect.stringMatching(/^the extraction failed with \w*Error/) };
+    expect(await app.describe(id)).toMatchObject({ state: 'completed', attributes });
+    expect(warnings()).toEqual([]);
+  });
+
+  it.each([
+    ['has no text', {}, 'a fact was left out because it has no text'],
+    [
+      'is too long',
+      { text: 'x'.repeat(20_000) },
+      'a fact was left out because its text has 20000 characters, and the limit is 16384',
+    ],
+  ])('a turn shows that it has left out a fact that %s', async (_, fact, memoryReason) => {
+    const warnings = captureWarnings();
+    const text = JSON.stringify({ facts: [fact, { text: 'Has a dog' }] });
+    const { app, say, stored } = await setUp((url) => sdk.chatAgent(url, {}, { memory: true }), { text });
+    const { id } = await say({ chat: 'a', user: 'ann', text: 'hello' });
+    expect(await stored()).toEqual(['Has a dog']);
+    const { messages } = await app.find({ attributes: { memory: 'partly-learned' } });
+    expect(messages).toMatchObject([{ id, state: 'completed', attributes: { memoryReason } }]);
+    expect(warnings()).toEqual([]);
+  });
+
+  it('a value that a later one of the same turn replaces is no loss', async () => {
+    const facts = ['Lyon', 'Ghent'].map((value) => ({ text: `In ${value}`, subject: 'city', value }));
+    const { app, say } = await setUp((url) => sdk.chatAgent(url, {}, { memory: true }), { text: JSON.stringify({ facts }) });
+    const { id } = await say({ chat: 'a', user: 'ann', text: 'hello' });
+    expect((await app.describe(id)).attributes).not.toHaveProperty('memory');
   });
 });
 

@@ -67,11 +67,11 @@ it("the model can replace only the user's own facts, and an invalid fact does no
   expect(second.map(({ text }) => text).toSorted()).toEqual(['Dislikes pizza', 'In Ghent', 'We sell pizza', long]);
   expect(JSON.stringify(server.requests[1])).toContain(loves);
   expect(JSON.stringify(server.requests[1])).not.toContain(common);
-  expect(warn.mock.calls.flatMap(([text]) => /^learnFacts left out a fact: (.*)/.exec(text)?.[1] ?? [])).toEqual([
-    'it has no text',
-    'its text has 20000 characters, and the limit is 16384',
-    'the conversation gives a later value for its subject',
+  const { messages } = await app.find({ attributes: { memory: 'partly-learned' } });
+  expect(messages.map(({ attributes }) => attributes.memoryReason)).toEqual([
+    '2 facts were left out, the first because it has no text',
   ]);
+  expect(warn.mock.calls.filter(([text]) => String(text).includes('left out'))).toEqual([]);
 });
 
 it.each([

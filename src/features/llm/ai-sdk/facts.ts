@@ -25,14 +25,14 @@ export interface LearnFactsOptions extends Pick<DurableOptions, 'price' | 'model
 /**
  * Extracts facts with one model call, and passes each new fact to `ctx.learn`. The call is a step and counts against the budgets.
  * A new value for a subject, such as a new employer, ends the earlier value, and so does a fact for which the model names the
- * one that it replaces. An invalid fact is left out with a process warning. What the message's user asks to forget is
- * erased from their own memories. Returns the facts that it has learned.
+ * one that it replaces. If it leaves out an invalid fact, the message gets the attributes `memory: 'partly-learned'` and
+ * `memoryReason`. What the message's user asks to forget is erased from their own memories. Returns the facts that it has learned.
  *
  * @example
  * await learnFacts(ctx, `user: ${question}\nassistant: ${answer}`, { model, price });
  */
 export async function learnFacts(
-  ctx: DurableContext & Pick<AgentContext, 'recall' | 'learn'>,
+  ctx: DurableContext & Pick<AgentContext, 'recall' | 'learn' | 'setAttributes'>,
   conversation: string | readonly ModelMessage[],
   options: LearnFactsOptions,
 ): Promise<readonly memory.LearnRequest[]> {
@@ -53,7 +53,6 @@ export async function learnFacts(
     now: time,
     instructions,
   });
-  for (const { reason } of extracted.rejected) process.emitWarning(`learnFacts left out a fact: ${reason}`, 'SkeinWarning');
   return storeFacts(ctx, extracted);
 }
 

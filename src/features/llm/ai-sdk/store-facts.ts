@@ -10,10 +10,10 @@ export function knownToUser({ id, scope, text, subject, relation, object }: memo
   return scope.startsWith('instance/~user/') ? { ...fact, id, isInOtherScope: scope.includes('/agent/') } : fact;
 }
 
-/** Erases what the message's user has asked to forget, learns the new facts, and returns those. */
+/** Erases what the message's user has asked to forget, learns the new facts, and returns those. Attributes show the invalid ones. */
 export async function storeFacts(
-  ctx: Pick<AgentContext, 'message' | 'runtime' | 'step' | 'learn'>,
-  { facts, forget }: ExtractedFacts,
+  ctx: Pick<AgentContext, 'message' | 'runtime' | 'step' | 'learn' | 'setAttributes'>,
+  { facts, forget, rejected }: ExtractedFacts,
 ): Promise<readonly memory.LearnRequest[]> {
   const own = userMemory(ctx);
   let learned = facts;
@@ -23,5 +23,9 @@ export async function storeFacts(
     learned = await ctx.step('forget', erase, { ledger: true, maxAttempts: 5 });
   }
   for (const fact of learned) ctx.learn(fact);
+  if (rejected.length > 0) {
+    const what = rejected.length === 1 ? 'a fact was left out' : `${rejected.length} facts were left out, the first`;
+    ctx.setAttributes({ memory: 'partly-learned', memoryReason: `${what} because ${rejected[0]}` });
+  }
   return learned;
 }

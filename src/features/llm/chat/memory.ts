@@ -1,6 +1,6 @@
 /** The option `memory` of a chat agent: recalls the user's memories for a turn's prompt, and learns from the finished turn. */
 import type { memory } from '../../../core/contracts/index.ts';
-import { errorMessage, is, type OptionRule, sha256Hex } from '../../../core/kernel/index.ts';
+import { is, type OptionRule, sha256Hex } from '../../../core/kernel/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
 import { endUser } from '../../fleet/engine/core/users.ts';
 import type { AgentContext } from '../../fleet/engine/definition/context.ts';
@@ -16,6 +16,7 @@ import { asObject } from './requests.ts';
 const RELATED_MEMORIES_MAX = 20;
 const PREVIOUS_MESSAGE_CHARS_MAX = 4000;
 const PENDING_TURNS_MAX = 4;
+const ERROR_NAME_CHARS_MAX = 100;
 const QUERY_CHARS_MAX = 4000;
 const BACKGROUND_CHARS_MAX = 8000;
 const BACKGROUND_HEADING =
@@ -139,7 +140,6 @@ export class TurnMemory {
     const modelPrice = extractionPrice(this.#options, price);
     // The prompt quotes the recalled memories, which must stay out of the journal.
     const options = { ...(modelPrice !== undefined && { price: modelPrice }), recordPrompts: false };
-    const warn = (text: string): void => process.emitWarning(`the chat turn ${ctx.message.id} ${text}`, 'SkeinWarning');
     const pending = turns.filter(
       ({ id, learned }) => learned?.isPending === true && learned.user === hashSaltedByTurn(id, this.#user),
     );
@@ -159,16 +159,15 @@ export class TurnMemory {
         now: ctx.message.time,
         instructions,
       });
-      for (const { reason } of extracted.rejected) warn(`left out a fact: ${reason}`);
       const facts = await storeFacts(ctx, extracted);
       const settled = turns.map((turn) => (pending.includes(turn) ? withoutLearned(turn) : turn));
       // A request to forget usually repeats the fact.
       return extracted.forget === null ? withLearned(settled, hashes(facts)) : settled;
     } catch (error) {
       if (ctx.signal.aborted) throw error;
-      // Only the name, because the message may quote the user, and an erasure does not reach logs.
-      warn(`leaves learning to the next turn (${error instanceof Error ? error.name : errorMessage(error)}): see its last step`);
-      ctx.setAttributes({ memory: 'not-learned' });
+      // Only the name, because the message may quote the user's private memories.
+      const name = error instanceof Error ? error.name.slice(0, ERROR_NAME_CHARS_MAX).toWellFormed() : 'an error';
+      ctx.setAttributes({ memory: 'not-learned', memoryReason: `the extraction failed with ${name}: see the turn's last step` });
       const own = this.#recalled.filter((record) => knownToUser(record).id !== undefined);
       return withLearned(turns, { ...hashes(own), isPending: true });
     }

@@ -51,7 +51,7 @@ export function createUserMemory(user: string, send: UserCall): UserMemory {
     const { model, instructions, signal } = options;
     const settings = { model: model as never, ...(signal && { abortSignal: signal }) };
     const { facts, forget, rejected } = await extractFacts({ settings, conversation, known, now: Date.now(), instructions });
-    for (const { reason } of rejected) process.emitWarning(`add left out a fact: ${reason}`, 'SkeinWarning');
+    for (const reason of rejected) process.emitWarning(`add left out a fact: ${reason}`, 'SkeinWarning');
     if (forget !== null) await call('forget', forget);
     // The metadata of these memories is the caller's alone.
     return facts.map(({ metadata: _metadata, ...fact }) => fact);
