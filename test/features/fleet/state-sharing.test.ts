@@ -74,6 +74,28 @@ describe('a contract without a user field', () => {
     expect(await say(app, Say, 'cy', { list: 'mine' })).toBe('9');
   });
 
+  it('says what to write for a counter that users share, which then continues', async () => {
+    const counter = (options) => {
+      const Vote = defineContract('vote', fields, { orderingKey: 'list', result: Type.Number(), ...options });
+      const tally = agent('tally', { offers: [Vote], state: 0 }, (_, { state, setState }) => (setState(state + 1), state + 1));
+      return { Vote, definition: fleet({ name: 'help', agents: [tally] }) };
+    };
+    const home = newHome();
+    const unstated = counter({});
+    const before = await opened(unstated.definition, { home });
+    await say(before, unstated.Vote, 'ada');
+    const remedy = /in the options of defineContract for app\.event\.vote\.v1, write .*statePerUser: false.*skein dlq retry/;
+    await expect(say(before, unstated.Vote, 'bo')).rejects.toThrow(remedy);
+    await before.close();
+
+    const shared = counter({ statePerUser: false });
+    const app = await opened(shared.definition, { home });
+    const [letter] = await app.deadLetters();
+    await app.retry(letter.key);
+    await app.settled();
+    expect(await say(app, shared.Vote, 'cy')).toBe(3);
+  });
+
   it('refuses that also if the user comes from the calling message', async () => {
     const Say = inheriting();
     const Ask = defineContract('ask', fields, { user: 'from' });

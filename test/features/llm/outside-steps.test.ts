@@ -123,6 +123,23 @@ it.each([
   expect((await spent(app)).tokens).toBe(tokens);
 });
 
+it('says what to write in place of a call outside a step', async () => {
+  const server = await modelServer();
+  const budget = { usd: 1 };
+  const refused = await open(() => TOKEN_CALLS.generateText(server), { budget });
+  const { message } = await refused.call(Ask, '').catch((error) => error);
+  expect(message).toContain('generateText(durable(ctx, { model, prompt }))');
+  expect(message).toContain('durableRun(ctx, agent, input)');
+  expect(message).toContain("ctx.step('model', async () => ...)");
+
+  const handler = async (ctx) => {
+    await ai.generateText(durable(ctx, { model: aiModel(server.url), prompt: 'hi' }));
+    await ctx.step('model', async () => (await TOKEN_CALLS.generateText(server)).text);
+  };
+  await (await open(handler, { budget })).call(Ask, '');
+  expect(server.requests).toHaveLength(2);
+});
+
 it('refuses reportUsage outside a step, and counts that report', async () => {
   const app = await withTool(() => reportUsage({ model: 'search', usd: 1 }), { toolSteps: { look: false } });
   await expect(app.call(Ask, '')).rejects.toThrow('search is reported outside a step');

@@ -13,8 +13,7 @@ export function findUnstatedSharing(agentName: string, inputs: readonly Contract
     problems.set(
       type,
       `agent ${agentName} has state, and ${type} names its user in "${user}" but is ordered by "${orderingKey}", so users with the same ` +
-        `"${orderingKey}" would read each other's state: give the contract statePerUser: true for a state per user, which starts ` +
-        'empty, or statePerUser: false to share it and keep what is stored',
+        `"${orderingKey}" would read each other's state: ${describeRemedy(type)}`,
     );
   }
   return problems;
@@ -33,9 +32,15 @@ export function findPossibleSharing({ name, inputs, order }: FlowAgent): Readonl
     if (orderingKey === null || statePerUser !== undefined) continue;
     problems.set(
       type,
-      `another user has written the state of agent ${name} for this "${orderingKey}": give ${type} statePerUser: true for a state ` +
-        'per user, which starts empty, or statePerUser: false to share it and keep what is stored',
+      `another user has written the state of agent ${name} for this "${orderingKey}": ${describeRemedy(type)}. Then run skein dlq retry`,
     );
   }
   return problems;
+}
+
+function describeRemedy(type: string): string {
+  return (
+    `in the options of defineContract for ${type}, write statePerUser: true for a state per user, which starts empty, or ` +
+    'statePerUser: false to share it and keep what is stored'
+  );
 }

@@ -8,7 +8,9 @@ import type { Execution } from '../execution/execution.ts';
 import type { RunEnvironment } from '../execution/run-environment.ts';
 import { NonRetryableError } from '../failures.ts';
 
-const REMEDY = 'call it in ctx.step, or through durable or durableRun';
+const REMEDY =
+  'write generateText(durable(ctx, { model, prompt })) with the AI SDK, or durableRun(ctx, agent, input) with the OpenAI Agents ' +
+  "SDK, or put the call into ctx.step('model', async () => ...)";
 
 interface HandlerSpending {
   readonly environment: () => RunEnvironment;
