@@ -193,7 +193,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', () => {
     const resolve = ({ fieldRef, secretKeyRef }) =>
       fieldRef?.fieldPath === 'metadata.name' ? 'pod-1' : secret[secretKeyRef.key];
     const variables = Object.fromEntries(container.env.map(({ name, value, valueFrom }) => [name, value ?? resolve(valueFrom)]));
-    const node = await startAsInImage(cluster, container.args, variables);
+    expect(container.envFrom).toContainEqual({ secretRef: { name: 'desk' } });
+    const node = await startAsInImage(cluster, container.args, { ...secret, ...variables });
     const get = (path, port = 'health') =>
       fetch(`http://127.0.0.1:${container.ports.find(({ name }) => name === port).containerPort}${path}`);
     for (const { httpGet } of [container.startupProbe, container.livenessProbe, container.readinessProbe]) {

@@ -12,7 +12,7 @@ import { agent, defineContract, fleet, Type } from 'skein';
 const Job = defineContract('job', Type.Object({}));
 const Switch = defineContract('edge.intent.switch.v1', Type.Object({ version: Type.Integer() }));
 const Vote = defineContract('vote', Type.Object({}), { result: Type.String() });
-const voter = agent('voter', { offers: [Vote], placement: { zone: 'members' } }, (_, ctx) => (ctx.spend({ tokens: 1 }), 'yes'));
+const voter = agent('voter', { offers: [Vote], placement: { zone: 'members' } }, (_, ctx) => (ctx.spend({ tokens: 1, usd: 0 }), 'yes'));
 const lead = agent('lead', { offers: [Job], placement: { zone: 'lead' } }, (_, ctx) => Promise.all([
   ctx.gather(Vote, {}, { timeoutMs: 600_000 }),
   ctx.act(Switch, { version: 2 }, { marginMs: 3000, timeoutMs: 600_000 }),

@@ -44,7 +44,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the routes of fleets', (
     expect(histories.some(answeredElsewhere)).toBe(true);
     for (const { items } of histories) {
       expect(items[0].value).toMatchObject({ json: { card: '[encrypted]' }, hidden: ['card'] });
-      expect(items.filter(({ kind }) => kind === 'step' || kind === 'call')).toMatchObject([
+      // Under a budget, a step pauses until the first one of its call site has finished.
+      const operations = items.filter(({ kind, status }) => (kind === 'step' || kind === 'call') && status !== 'paused');
+      expect(operations).toMatchObject([
         { status: 'completed', value: { json: { card: '[encrypted]' } } },
         { status: 'completed', value: { json: 5 } },
       ]);
