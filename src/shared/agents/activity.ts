@@ -163,7 +163,8 @@ async function runAgent(
   const printed = result.stdout.toString('utf8');
   const stdout = isPlain ? decisions.finish(decisions.read(printed)) : withoutBlocks(printed);
   const message = decisions.finish(usage.said);
-  const said = lastChars(messageTail(isPlain ? plainText(Buffer.from(stdout)) : message, FINAL_MESSAGE_MAX), FINAL_MESSAGE_MAX);
+  const saidMax = payload.isAnswering ? TAIL_MAX : FINAL_MESSAGE_MAX;
+  const said = lastChars(messageTail(isPlain ? plainText(Buffer.from(stdout)) : message, saidMax), saidMax);
   return {
     exitCode: result.exitCode,
     ended: over !== null ? 'over-limit' : looped ? 'loop' : result.ended === 'cancelled' ? 'signal' : result.ended,

@@ -3,6 +3,7 @@
  * lacks, and the files that were regenerated with it.
  */
 import type { work } from '../../core/contracts/index.ts';
+import { accountedHunks, describeAccounted } from '../../core/protocol/runs/accounted-hunks.ts';
 import { comparisonNotes, skipNotes } from '../../core/protocol/runs/completion.ts';
 import { describeLeftOut } from '../../core/protocol/runs/left-out.ts';
 import type { RunSummary } from './schema.ts';
@@ -42,6 +43,7 @@ export function conflictNotes({ attempts, combined = [], needsReview = [] }: Tas
   const isShown = explanation === undefined || needsReview.some(({ detail }) => detail.endsWith(explanation));
   return [
     ...new Set(notes),
+    ...accountedHunks(attempts).map(describeAccounted),
     ...(isShown ? [] : [`on the resolution, its agent says: ${explanation}`]),
     ...combinedNotes(combined),
   ];

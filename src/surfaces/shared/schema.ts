@@ -70,6 +70,7 @@ const Conflict = described(
   Type.Optional(Type.Object({ files: Type.Array(Text), filesTotal: Count, with: Type.Array(Text) }, closed)),
 );
 const Resolves = described('The `fence` of the attempt whose conflict this one resolves.', Type.Optional(Count));
+const lackingHunk = { path: Text, side: Type.Enum(['own', 'other']), lines: Type.Array(Text) };
 
 /** One attempt of an agent at a task. `fence` serves as its number, and `tier` is its level of escalation. */
 const Attempt = Type.Object(
@@ -129,6 +130,17 @@ const Attempt = Type.Object(
     explanation: described(
       'What the agent said about resolving a conflict. `said` then describes the change itself.',
       Type.Optional(Text),
+    ),
+    accounted: described(
+      "The hunks that this resolution lacks, each with the line that now does its work, or the agent's reason for dropping it.",
+      Type.Optional(
+        Type.Array(
+          Type.Union([
+            Type.Object({ ...lackingHunk, replacement: Text }, closed),
+            Type.Object({ ...lackingHunk, dropped: Text }, closed),
+          ]),
+        ),
+      ),
     ),
     decisionRecord: described('The decisions that the agent stated, with their reasons.', Type.Optional(DecisionRecord)),
     change: described("The commit with the agent's change, kept under `refs/skein/`.", orNull(Text)),

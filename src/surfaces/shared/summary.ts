@@ -548,6 +548,7 @@ export function taskDocument(run: string, task: work.TaskRecord, cumulative?: Ch
       failure: attempt.outcome === 'agent-failed' ? attempt.failure.trim().slice(0, FAILURE_MAX) : '',
       ...((attempt.said ?? '') === '' ? {} : { said: attempt.said! }),
       ...(attempt.explanation === undefined ? {} : { explanation: attempt.explanation }),
+      ...(attempt.accounted && { accounted: attempt.accounted.map((hunk) => ({ ...hunk, lines: [...hunk.lines] })) }),
       ...(attempt.decisionRecord === undefined
         ? {}
         : { decisionRecord: { ...attempt.decisionRecord, decisions: [...attempt.decisionRecord.decisions] } }),

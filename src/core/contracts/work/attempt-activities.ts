@@ -7,10 +7,11 @@
  * command that installs dependencies. Costs are in micro-units (millionths of the currency unit).
  */
 import type { BlobRef } from '../../ports/index.ts';
+import type { AccountedHunk } from '../../protocol/runs/accounted-hunks.ts';
 import type { LeftOut } from '../../protocol/runs/left-out.ts';
 import type { NoReproduction, Reproduction, RequirementResult, ReviewWithTests } from './evidence.ts';
 import type { AttachedImage } from './fields.ts';
-import type { Carry, Combines, LostWork, MarkedConflicts, Unresolved } from './merges.ts';
+import type { Answers, Carry, Combines, LostWork, MarkedConflicts, Unresolved } from './merges.ts';
 import type { DecisionRecord, Dependencies, EarlierDecisions } from './results.ts';
 import type { AgentSpec, Allowance, CheckSpec, RunSpec, TaskSpec } from './specs.ts';
 import type { ReviewReason, Violation } from './verdicts.ts';
@@ -86,6 +87,8 @@ export interface AgentPayload {
   readonly continues?: boolean;
   /** Set if the task would wait for a reply to the agent's question. */
   readonly mayAsk?: true;
+  /** Set if the agent has to account for hunks in its final message, of which more is then kept. */
+  readonly isAnswering?: true;
   /** The questions and replies so far, as text for the agent. */
   readonly conversation?: string;
   /**
@@ -181,7 +184,7 @@ export interface AgentResult {
   readonly provider?: ProviderRefusal;
   /** Set if the agent was stopped, or not started, because its application could reach a server of the user's. */
   readonly exposedServer?: string;
-  /** The last 2,000 characters of the agent's final message. */
+  /** The last 2,000 characters of the agent's final message, or 4,096 with `isAnswering`. */
   readonly said?: string;
   /** Absent if the agent has a `role`, or was not started. */
   readonly decisionRecord?: DecisionRecord;
@@ -209,6 +212,7 @@ export interface ReviewerPayload extends Pick<
 > {
   /** Those that the reproduction leaves to the reviewer. */
   readonly requirements?: readonly RequirementResult[];
+  readonly accounted?: readonly AccountedHunk[];
   /** The tests of the task's previous review. */
   readonly draft?: Reproduction;
   readonly installOnline?: boolean;
@@ -266,6 +270,8 @@ export interface TakePayload {
   readonly merge?: { readonly commit: string; readonly onto: string; readonly attributes?: string; readonly combines?: Combines };
   /** Set if the change resolves the conflicts of the task's earlier `change` with `base`. It `isRevised` after a reply. */
   readonly resolves?: Carry & { readonly change: string; readonly isRevised?: true };
+  /** Set if the resolution has been sent back for work that it lacks. */
+  readonly answers?: Answers;
   /** An earlier change of the task that a person approved, and the reasons. */
   readonly approved?: string;
   readonly approvedReasons?: readonly ReviewReason[];

@@ -1,5 +1,6 @@
 /** Types for conflicts, and for a task that merges another commit into the run's branch. */
 import type { BlobRef } from '../../ports/index.ts';
+import type { HunkAnswer } from '../../protocol/runs/accounted-hunks.ts';
 import type { ReviewReason } from './verdicts.ts';
 
 /** The files in which both sides are kept, where both only inserted lines. */
@@ -25,6 +26,18 @@ export interface Carry {
 export interface LostWork {
   readonly summary: string;
   readonly lines: readonly string[];
+  /** Absent in the entry that counts the hunks beyond the limit. `own` is the side of the agent that resolves. */
+  readonly hunk?: { readonly id: string; readonly side: 'own' | 'other'; readonly path: string };
+  /** Set if a person's commit may have made the hunk. */
+  readonly isByPerson?: true;
+  /** Set if the agent has given a valid answer. */
+  readonly answer?: HunkAnswer;
+}
+
+/** The ids of the hunks that an agent was asked about, in the order of their numbers, and its last messages since then. */
+export interface Answers {
+  readonly asked: readonly string[];
+  readonly messages: readonly string[];
 }
 
 /** The conflicting files that an attempt left as it got them, or with markers. `files` has the first 50. */

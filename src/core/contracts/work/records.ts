@@ -8,6 +8,7 @@
  * - A check is *unusable* if it cannot judge a change, for example because it fails only inside Skein.
  */
 import type { BlobRef } from '../../ports/index.ts';
+import type { AccountedHunk } from '../../protocol/runs/accounted-hunks.ts';
 import type { LeftOut } from '../../protocol/runs/left-out.ts';
 import type { AgentUsage, FileChange, Over, VetResult } from './attempt-activities.ts';
 import type {
@@ -236,6 +237,9 @@ export interface AttemptRecord {
   readonly unresolved?: Unresolved;
   /** The last message of an agent that resolved a conflict. `said` is then the description of the change that it resolved. */
   readonly explanation?: string;
+  /** For a resolution that was sent back, the ids of the hunks that its agent has to account for. */
+  readonly asked?: readonly string[];
+  readonly accounted?: readonly AccountedHunk[];
   /** The limit that ended it. */
   readonly over?: Over;
   readonly vet: VetResult | null;

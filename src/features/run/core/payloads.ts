@@ -19,6 +19,8 @@ import { commitMessage } from '../delivery/core/commit-message.ts';
 import { guardChecks, tipInstallsOnline } from '../delivery/core/landing-queue.ts';
 import { canResolve, carrySettings, resolutionText } from '../delivery/core/conflicts.ts';
 import { isPick, mergeClaims, pickClaims } from '../delivery/core/merges.ts';
+import { collectAnswers, findQuestion } from '../delivery/core/resolutions.ts';
+import { accountedHunks } from '../../../core/protocol/runs/accounted-hunks.ts';
 import { findEarlierReview } from '../delivery/core/reviewer-tests.ts';
 import { withEarlierFailure } from '../tasks/core/earlier-failure.ts';
 import { requirementsLeft } from '../verdict/core/objections.ts';
@@ -152,6 +154,7 @@ export function agentPayload(
     sandbox,
     continues: previous?.resumable === true && (workspace.applied || session !== null),
     ...(mayAsk(run, task) ? { mayAsk: true } : {}),
+    ...(findQuestion(task) && { isAnswering: true }),
     ...(conversation === null ? {} : { conversation }),
     ...attachmentFields(run, task),
     ...(task.spec.needs.length + dependencies.results.length === 0 ? {} : { dependencies }),
@@ -196,6 +199,7 @@ export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord
   const { merge, conflict } = task;
   const earlier = tasks.filter(({ state, landing }) => state === 'landed' || landing !== null);
   const isRevised = conflict?.finished?.replies !== replyCount(task);
+  const answers = collectAnswers(task);
 
   return {
     ...runFields(run),
@@ -215,6 +219,7 @@ export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord
       resolves !== undefined && {
         resolves: { ...carrySettings(run, task), change: conflict.change, ...(isRevised && { isRevised }) },
       }),
+    ...(answers && { answers }),
     ...(conflict?.approved &&
       role === undefined && { approved: conflict.approved.change, approvedReasons: conflict.approved.approval.reasons }),
     ...(isPick(task) && { spec: { ...task.spec, claims: pickClaims(tasks, task) } }),
@@ -265,6 +270,7 @@ export function reviewerPayload(
   const { setup, sandbox } = run.spec;
   const { fence: attemptNumber, base, change, patch, assessment } = lastAttempt(task);
   const draft = findEarlierReview(task)?.tests;
+  const accounted = accountedHunks(task.attempts);
   const conversation = conversationText(task);
   return {
     ...runFields(run),
@@ -282,6 +288,7 @@ export function reviewerPayload(
     requirements: requirementsLeft(assessment?.measured),
     installOnline: mayInstallOnline(run, task.spec),
     ...(draft && { draft }),
+    ...(accounted.length > 0 && { accounted }),
   };
 }
 

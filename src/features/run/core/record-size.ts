@@ -37,6 +37,7 @@ function withBriefHistory<T extends work.TaskRecord>(task: T): T {
       leftOut: _leftOut,
       said: _said,
       explanation: _explanation,
+      accounted: _accounted,
       decisionRecord,
       baseline: _baseline,
       budget: _budget,

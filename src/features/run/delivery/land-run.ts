@@ -39,7 +39,8 @@ const LANDING_METHODS = { fastForward: 'fast-forward', rebase: 'rebase', nothing
  * `plan.from` to `plan.to`, runs the checks on the result, applies the repository's commit hooks and signing, and finally moves
  * the branch.
  *
- * If a commit conflicts and `resolve` is given, its task's agent puts it on the branch, and the landing is planned again.
+ * If `resolve` is given and a commit conflicts, or fails the checks there, its task's agent puts it on the branch, and the landing
+ * is planned again.
  */
 export function landRun(
   site: LocalLandSite,
@@ -147,11 +148,13 @@ class Lander {
       const checked = await this.#unlessHalted(
         recheck(this.#site, this.#view, plan, { testsLabels: plan.kind === 'rebase', added }),
       );
-      if (checked.violations.length > 0 && placement.isTentative && checks !== 'all') {
-        checks = 'all';
+      // Find the commit that is to blame. If git merged it cleanly, that is worth the checks only if its agent may then repair it.
+      const mayRepair = mayResolve && this.#resolve !== undefined && plan.kind === 'rebase';
+      if (checked.violations.length > 0 && checks === 'code' && (mayRepair || placement.isTentative)) {
+        checks = mayRepair ? { every: added } : 'all';
         continue;
       }
-      this.#requirePass(plan, checked);
+      this.#requirePass(plan, checked, mayRepair);
       return this.#apply(plan, placement, checked);
     }
   }
@@ -200,16 +203,17 @@ class Lander {
     });
   }
 
-  #requirePass(plan: LandPlan, { violations, untested, review = [] }: Checked): void {
+  #requirePass(plan: LandPlan, { violations, untested, review = [] }: Checked, mayRepair: boolean): void {
     const { run } = this.#view.run.spec;
     const changes = `the changes of run ${run}`;
     const branch = `the current ${branchName(plan.branch)}`;
     if (violations.length > 0) {
       const leftOut = plan.leftOut.length === 0 ? '' : `, without ${plan.leftOut.join(', ')}`;
+      const repair = plan.kind === 'rebase' && !mayRepair ? `; or let an agent repair that: ${this.#command(plan)}` : '';
       throw new ProblemError({
         kind: 'refused',
         what: `${changes} fail the checks on ${branch}${leftOut}`,
-        next: `skein runs show ${run}`,
+        next: `skein runs show ${run}${repair}`,
         details: violations.map(violationText),
       });
     }

@@ -2,8 +2,8 @@
  * The module of a worker thread that runs the CPU-heavy, side-effect-free screening of diffs off the host's event loop. The
  * thread calls these functions by their export names.
  */
-import type { Loss } from '../delivery/conflicts/lost-work.ts';
-import type { FileVersions } from '../delivery/conflicts/merged-file.ts';
+import type { work } from '../../../core/contracts/index.ts';
+import type { AccountInput } from '../delivery/conflicts/account-for-hunks.ts';
 import type { CheckUse } from './core/screening/check-scripts.ts';
 import { type Change, screen as screenChange, type Screening } from './core/screening/screen.ts';
 
@@ -18,8 +18,8 @@ export const screen = ({ patch, claims, use, ...change }: ScreenInput): Screenin
   screenChange({ ...change, patch: new TextDecoder().decode(patch) }, claims, use);
 
 /** Most runs have no conflict, so this is loaded on use. */
-export const findLostWork = async (files: readonly FileVersions[]): Promise<Loss[]> =>
-  (await import('../delivery/conflicts/lost-work.ts')).findLostWork(files);
+export const accountForHunks = async (input: AccountInput): Promise<work.LostWork[]> =>
+  (await import('../delivery/conflicts/account-for-hunks.ts')).accountForHunks(input);
 
 export { flagChange, screenNewCode } from './core/screening/screen.ts';
 export { specialCases } from './core/screening/special-cases.ts';

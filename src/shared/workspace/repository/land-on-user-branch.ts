@@ -171,7 +171,9 @@ export async function planLand(
   if (conflict !== undefined) {
     const [task, { conflicts: paths, pick, rejection }] = conflict;
     const without = leftOut.length === 0 ? '' : ` (left out: ${formatPaths(outline.leftOut)})`;
-    const message = `${task} conflicts with ${branch.replace('refs/heads/', '')} in ${paths.slice(0, 5).join(', ')}${without}`;
+    const name = branch.replace('refs/heads/', '');
+    const what = paths.length === 0 ? `fails the checks on ${name}` : `conflicts with ${name} in ${paths.slice(0, 5).join(', ')}`;
+    const message = `${task} ${what}${without}`;
     const others = [...new Set(commits.map((landing) => landing.task))].filter((other) => !conflicts.has(other));
     const refusal = refuse('conflict', message, await mergeAdvice(), paths);
     const prevented = {

@@ -80,7 +80,10 @@ export class Conflicts {
     const { approval } = picked?.attempts.find(({ outcome }) => outcome === 'landed') ?? {};
     const { baseline: _ofTarget, ...tried } = lastAttempt(task);
     const attempt = { ...tried, base, change, ...(approval && { approval }) };
-    return { ...task, conflict: newConflict(this.#state.tasks, task, attempt, [], task.merge?.rejection ?? '') };
+    const conflict = newConflict(this.#state.tasks, task, attempt, [], task.merge?.rejection ?? '');
+    // Without conflicting files, any newer commit may be the cause, so the agent is told of all.
+    const hasFailed = tried.conflict?.filesTotal === 0;
+    return { ...task, conflict: hasFailed ? { ...conflict, finished: { ...conflict.finished!, hasFailed } } : conflict };
   }
 
   /** Ends the attempt of a command that cannot resolve conflicts. That is no failure, and its next attempt gets a clean tree. */

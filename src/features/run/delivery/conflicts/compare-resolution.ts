@@ -1,12 +1,10 @@
 /** Reads from git the versions of the files that two changes and their resolution touch, and finds the work that it loses. */
 import type { work } from '../../../../core/contracts/index.ts';
-import { truncate, truncateAfter } from '../../../../core/kernel/truncate.ts';
 import type { PureThread } from '../../../../runtime/embedded/index.ts';
 import type { ChangedFile, FileVersion, TreeEditor } from '../../checks/io/index.ts';
 import { isHandWritten } from '../../verdict/core/screening/hand-written.ts';
 import type { AppliedChange } from './apply-change.ts';
-import type { Loss } from './lost-work.ts';
-import type { FileVersions, Side, Version } from './merged-file.ts';
+import type { FileVersions, Side, Version } from './lost-work.ts';
 
 /** The four versions are commits or trees. */
 export interface Resolution extends Readonly<Record<Version, string>> {
@@ -15,20 +13,17 @@ export interface Resolution extends Readonly<Record<Version, string>> {
   /** The newest commit that `base` and `other` share. */
   readonly fork: string;
   readonly keeps: (path: string) => readonly Side[];
+  readonly answers: work.Answers | undefined;
 }
 
 /** Beyond this many, the files that only the other side changed are not searched for code that it has moved. */
 const BYSTANDERS_MAX = 300;
 const HEAD_CHARS = 8192;
-const LOSSES_MAX = 20;
-const LINES_QUOTED = 8;
-const LINE_CHARS_MAX = 200;
-const SIDE_NAMES = { own: 'this task', other: 'the other change' } as const;
 
 export async function compareResolution(
   trees: TreeEditor,
   pure: Pick<PureThread, 'run'>,
-  { given, keeps, fork, ...versions }: Resolution,
+  { given, keeps, fork, answers, ...versions }: Resolution,
 ): Promise<work.LostWork[]> {
   const byPath = async (from: string, to: string): Promise<Map<string, ChangedFile>> =>
     new Map((await trees.changes(from, to)).map((file) => [file.path, file]));
@@ -66,7 +61,7 @@ export async function compareResolution(
     return { path, ...texts, ...forked, keeps: isCompared ? keeps(path) : [] };
   });
   if (merged.every((file) => file.keeps.length === 0)) return [];
-  return describeLosses((await pure.run('findLostWork', merged)) as Loss[]);
+  return (await pure.run('accountForHunks', { files: merged, answers })) as work.LostWork[];
 }
 
 /** What has no lines is described by one. */
@@ -75,18 +70,4 @@ function asText(trees: TreeEditor, version: FileVersion | null): string | null {
   const text = trees.text(version);
   const lines = text === null || text.includes('\0') ? `(content ${version.sha})` : text.trim() === '' ? '(empty file)' : text;
   return version.mode === '100755' ? `${lines}\n(executable)` : lines;
-}
-
-function describeLosses(losses: readonly Loss[]): work.LostWork[] {
-  const described = losses.slice(0, LOSSES_MAX).map(({ side, path, lines }) => {
-    const quoted = lines.slice(0, LINES_QUOTED).map((line) => truncateAfter(line, LINE_CHARS_MAX, '...'));
-    if (lines.length > quoted.length) quoted.push(`and ${lines.length - quoted.length} more lines`);
-    return { summary: `${path}: the resolution undoes an edit of ${SIDE_NAMES[side]}`, lines: quoted };
-  });
-  const rest = losses.slice(LOSSES_MAX).map(({ path }) => path);
-  if (rest.length === 0) return described;
-  return [
-    ...described,
-    { summary: `it undoes ${rest.length} more edits, in ${truncate([...new Set(rest)].join(', '), 400, '')}`, lines: [] },
-  ];
 }

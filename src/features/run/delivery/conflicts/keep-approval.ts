@@ -6,7 +6,7 @@ import { git, gitFailure, type GitIo } from '../../../../shared/workspace/reposi
 import type { ObjectOptions } from '../../../../shared/workspace/repository/merge-commits.ts';
 import { boundedReasons } from '../../verdict/core/review.ts';
 import { isTestFile } from '../../verdict/core/screening/file-roles.ts';
-import { without } from './side-diff.ts';
+import { without } from './source-lines.ts';
 
 /** A removed or added line, with its sign. `number` is the position of an added one. */
 interface DiffLine {

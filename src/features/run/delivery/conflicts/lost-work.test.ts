@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { findLostWork } from './lost-work.ts';
+import { accountForHunks } from './account-for-hunks.ts';
 
 /** Each file has its versions in the order base, other, own and result. */
 function losses(files) {
   const merged = Object.entries(files).map(([path, [base, other, own, result]]) => ({ path, base, other, own, result }));
-  return findLostWork(merged.map((file) => ({ ...file, keeps: ['own', 'other'] }))).map(
-    ({ side, lines }) => `${side} ${lines.map((line) => line.replace(/^([+-])\s*/, '$1')).join(' ')}`,
+  return accountForHunks({ files: merged.map((file) => ({ ...file, keeps: ['own', 'other'] })) }).map(
+    ({ hunk, lines }) => `${hunk.side} ${lines.map((line) => line.replace(/^([+-])\s*/, '$1')).join(' ')}`,
   );
 }
 

@@ -3,6 +3,7 @@
  * `applyChange`, and otherwise says what the task's agent has to resolve.
  */
 import type { work } from '../../../../core/contracts/index.ts';
+import { accountedHunks, describeAccounted } from '../../../../core/protocol/runs/accounted-hunks.ts';
 import { readCommit, writeTemporaryCommit } from '../../../../shared/workspace/repository/commits.ts';
 import { git } from '../../../../shared/workspace/repository/git.ts';
 import type { ObjectOptions } from '../../../../shared/workspace/repository/merge-commits.ts';
@@ -12,7 +13,7 @@ import { findTreeEntry } from '../../../../shared/workspace/repository/resolve-c
 import { editTree, listTreeFiles, type TreeEntry } from '../../../../shared/workspace/repository/trees.ts';
 import type { RunView } from '../../types.ts';
 import { isProse } from '../core/combinations.ts';
-import { combinedField, REJECTED_COMBINATION, UNVERIFIED_COMBINATION } from '../core/conflicts.ts';
+import { combinedField, FAILS_ON_TIP, REJECTED_COMBINATION, UNVERIFIED_COMBINATION } from '../core/conflicts.ts';
 import type { LandSite } from '../land-site.ts';
 import { composeRegenerated, recheck } from '../recheck.ts';
 import { amendingPicks } from '../core/merges.ts';
@@ -23,9 +24,9 @@ import { areVerified, findChangingTasks, findLeftOutLines } from './other-change
 
 /**
  * Which results are checked one by one. The caller checks the final tree, which suffices for prose. If that check fails, `all`
- * finds the combination that is to blame.
+ * finds the combination that is to blame. With `every`, clean merges are checked too, also by the checks that it lists.
  */
-export type PlacementChecks = 'none' | 'code' | 'all';
+export type PlacementChecks = 'none' | 'code' | 'all' | { readonly every: readonly work.CheckSpec[] };
 
 type Request = Parameters<Rebase>[0];
 type Applied = { readonly ok: true; readonly tree: string; readonly combined: readonly string[] } | Blocked;
@@ -41,7 +42,7 @@ interface Version extends Change {
   readonly rest?: Change;
   /** Set if the run never checked this version. */
   readonly isUnchecked?: true;
-  readonly note?: string;
+  readonly notes?: readonly string[];
 }
 
 export class Placement {
@@ -82,7 +83,7 @@ export class Placement {
       const placed = await this.#place(version, request);
       if (placed.ok) {
         for (const path of placed.combined) this.combined.add(path);
-        if (version.note !== undefined) this.#notes.push(version.note);
+        this.#notes.push(...(version.notes ?? []));
         this.isTentative ||= placed.combined.length > 0 || version.isUnchecked === true;
         return placed;
       }
@@ -96,9 +97,11 @@ export class Placement {
   async #versions({ base, change, onto, leftOut }: Request): Promise<Version[]> {
     const exact: Version[] = [];
     const earlier: Version[] = [];
-    for (const { merge, commit, follows, spec } of this.#view.tasks.toReversed()) {
+    for (const { merge, commit, follows, spec, attempts } of this.#view.tasks.toReversed()) {
       if (merge?.pick !== change || commit === null) continue;
-      const version = { base: merge.commit, change: commit, note: `${follows}: its agent resolved a conflict, as ${spec.id}` };
+      const accounted = accountedHunks(attempts).map(describeAccounted);
+      const notes = [`${follows}: its agent resolved a conflict, as ${spec.id}`, ...accounted];
+      const version = { base: merge.commit, change: commit, notes };
       ((await this.#tree(merge.commit)) === (await this.#tree(onto)) ? exact : earlier).push(version);
     }
     const task = this.#view.tasks.find(({ commit, merge }) => commit === change && merge === undefined);
@@ -138,7 +141,7 @@ export class Placement {
     const note = `${task.spec.id}: taken as it was before its conflict with ${other}, which is left out`;
     return {
       ...(meetsLeftOut && { written: { ...written, ...rest } }),
-      ...(unresolved && { unresolved: { ...unresolved, ...rest, isUnchecked: true, note } }),
+      ...(unresolved && { unresolved: { ...unresolved, ...rest, isUnchecked: true, notes: [note] } }),
     };
   }
 
@@ -238,7 +241,8 @@ export class Placement {
     ]) {
       if (!(await areVerified(this.#site.io, this.#objects, { ...range, paths }))) return UNVERIFIED_COMBINATION;
     }
-    const needsCheck = isUnchecked === true || (this.#checks === 'all' ? combined : paths).length > 0;
+    const added = typeof this.#checks === 'object' ? this.#checks.every : undefined;
+    const needsCheck = added !== undefined || isUnchecked === true || (this.#checks === 'all' ? combined : paths).length > 0;
     if (this.#checks === 'none' || !needsCheck) return null;
 
     const commits = this.#view.tasks.flatMap(({ commit, spec }) => (commit === request.change ? { task: spec.id } : []));
@@ -252,11 +256,12 @@ export class Placement {
       this.#view,
       { from: onto, to: await this.#commit(tree, onto), commits },
       {
+        ...(added && { added }),
         ...(paths.length > 0 && { sides: { base, change, ...combinedField(this.#view.run, paths) } }),
         ...(isUnchecked && { single: { parent: onto, claims: [], altersChecks: true } }),
       },
     );
-    if (violations.length > 0) return `${REJECTED_COMBINATION}\n${failure}`;
+    if (violations.length > 0) return `${combined.length > 0 ? REJECTED_COMBINATION : FAILS_ON_TIP}\n${failure}`;
     return untested ?? (isUnchecked && review[0]?.detail) ?? null;
   }
 

@@ -20,9 +20,9 @@ import { type AppliedChange, applyChange } from './apply-change.ts';
 import { compareResolution } from './compare-resolution.ts';
 import { FileLines, type LineCounts } from './file-lines.ts';
 import { keepApproval } from './keep-approval.ts';
-import type { Side } from './merged-file.ts';
+import type { Side } from './lost-work.ts';
 import { markConflicts } from './marked-workspace.ts';
-import { findLeftOutLines } from './other-changes.ts';
+import { findChangingTasks, findLeftOutLines } from './other-changes.ts';
 
 type Take = WorkTable['work.take'];
 
@@ -61,7 +61,7 @@ async function takeMerge(
   const base = (await mergeBase(io, options, onto, commit))!;
   const given = await applyChange(io, options, { base, onto, change: commit, isMerge: true, attributes, combines });
   // Let the task change the conflicting files too. An empty list of claims already allows any path.
-  const { spec, derived = [] } = payload;
+  const { spec, derived = [], answers } = payload;
   const claims = spec.claims.length === 0 ? [] : [...spec.claims, ...given.conflicts.map(literalClaim)];
   const taken = await take({ ...payload, spec: { ...spec, claims } }, io);
   if (taken === null) return null;
@@ -75,10 +75,12 @@ async function takeMerge(
 
   const isGenerated = matchesAny(derived);
   const keeps = (path: string): readonly Side[] => (isGenerated(path) ? [] : BOTH_SIDES);
+  const versions = { base, fork: base, own: onto, other: commit, result: taken.tree };
+  const lost = await compareResolution(trees, pure, { ...versions, given, keeps, answers });
   return {
     ...taken,
     unresolved,
-    lost: await compareResolution(trees, pure, { base, fork: base, own: onto, other: commit, result: taken.tree, given, keeps }),
+    lost: await markPeoplesWork(io, options, lost, base, { own: onto, other: commit }),
     violations: [...markers, ...taken.violations.filter(({ rule }) => rule !== 'empty-change')],
     review: (taken.review ?? []).filter(({ detail }) => !detail.startsWith(ONLY_COMMENTS)),
   };
@@ -86,7 +88,7 @@ async function takeMerge(
 
 async function inspectResolvedChange(
   { io, options, trees, pure }: Site,
-  { base: onto, derived = [] }: work.TakePayload,
+  { base: onto, derived = [], answers }: work.TakePayload,
   { change, isRevised, ...carry }: NonNullable<work.TakePayload['resolves']>,
   taken: work.TakeResult,
 ): Promise<work.TakeResult> {
@@ -110,13 +112,33 @@ async function inspectResolvedChange(
     kind: 'incomplete',
     detail: `${path}: the resolution adds a line of a task that is left out: ${line}`,
   }));
+  const versions = { base, fork, own: change, other: onto, result: taken.tree };
+  const lost = await compareResolution(trees, pure, { ...versions, given, keeps, answers });
   return {
     ...taken,
     ...found,
-    lost: await compareResolution(trees, pure, { base, fork, own: change, other: onto, result: taken.tree, given, keeps }),
+    lost: await markPeoplesWork(io, options, lost, fork, { other: onto }),
     violations: [...markers, ...taken.violations],
     review: [...boundedReasons(copied), ...(taken.review ?? [])],
   };
+}
+
+/** Marks the hunks in files that a person has changed between `fork` and the tip of their side. */
+async function markPeoplesWork(
+  io: GitIo,
+  options: ObjectOptions,
+  lost: readonly work.LostWork[],
+  fork: string,
+  tips: Partial<Record<Side, string>>,
+): Promise<work.LostWork[]> {
+  const marked: work.LostWork[] = [];
+  for (const loss of lost) {
+    const { hunk } = loss;
+    const to = hunk && tips[hunk.side];
+    const authors = hunk && to ? await findChangingTasks(io, options, { from: fork, to, paths: [hunk.path] }) : [];
+    marked.push(authors.includes(null) ? { ...loss, isByPerson: true } : loss);
+  }
+  return marked;
 }
 
 /**

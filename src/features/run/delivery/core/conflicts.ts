@@ -20,7 +20,7 @@ export type ConflictedTask = work.TaskRecord & { readonly conflict: work.TaskCon
 export const UNVERIFIED_COMBINATION =
   'Both sides only inserted lines, but one side is not verified by a test, so their combination has to be read.';
 export const REJECTED_COMBINATION = 'Keeping the lines of both sides was rejected:';
-const FAILS_ON_TIP =
+export const FAILS_ON_TIP =
   'This change passes the checks on the commit that it started from, but not together with the work of others.';
 const NAMES_MAX = 5;
 

@@ -1,11 +1,12 @@
-/** What a conflict resolution keeps of the change that it replaces, and what follows if it loses work. */
+/** What a conflict resolution keeps of the change that it replaces, and what follows if it lacks a hunk of either side. */
 import type { work } from '../../../../core/contracts/index.ts';
+import type { AccountedHunk } from '../../../../core/protocol/runs/accounted-hunks.ts';
 import { replyCount } from '../../agents/core/turns.ts';
 import { failureText } from '../../verdict/core/failure-text.ts';
 import { isAllowed } from '../../verdict/core/review.ts';
 import { admissionReasons } from '../../verdict/core/screening/admissions.ts';
 
-type Inherited = Pick<work.AttemptRecord, 'said' | 'explanation' | 'approval'> & {
+type Inherited = Pick<work.AttemptRecord, 'said' | 'explanation' | 'accounted' | 'approval'> & {
   readonly review: readonly work.ReviewReason[];
 };
 
@@ -20,8 +21,14 @@ export function inheritedByResolution(
   const { said: explanation = '' } = attempt;
   const isOnlyResolved = attempt.resolves !== undefined && conflict?.finished?.replies === replyCount(task);
   const description = isOnlyResolved ? conflict.finished.said : '';
-  const messages = description === '' ? {} : { said: description, ...(explanation !== '' && { explanation }) };
-  const review = [...lossReasons(taken, explanation), ...(spec.given ? admissionReasons(description) : [])];
+  const { lost = [] } = taken;
+  const accounted = lost.flatMap((loss) => asAccounted(loss) ?? []);
+  const messages = {
+    ...(description !== '' && { said: description, ...(explanation !== '' && { explanation }) }),
+    ...(accounted.length > 0 && { accounted }),
+  };
+  const unaccounted = lost.filter((loss) => asAccounted(loss) === undefined);
+  const review = [...lossReasons(unaccounted, explanation), ...(spec.given ? admissionReasons(description) : [])];
 
   const earlier = conflict?.approved?.approval;
   const { stillApproved = [], unapproved = [] } = taken;
@@ -40,19 +47,33 @@ export function inheritedByResolution(
   return { ...messages, ...approval, review: [{ kind: lapsed.kind, detail }, ...review] };
 }
 
-/** Returns what to tell the agent about the work that it lost. That happens once for each conflict, and then the change is held. */
+/** Returns the question about the hunks that a resolution lacks. It is asked once for each conflict. */
 export function lossFeedback(
   run: work.RunRecord,
   task: work.TaskRecord,
   attempt: work.AttemptRecord,
   { lost = [] }: work.TakeResult,
-): Pick<work.AttemptRecord, 'violations' | 'failure'> | null {
-  const wasTold = task.attempts.some((earlier) => hasLostWork(earlier) && earlier.resolves === attempt.resolves);
+): Pick<work.AttemptRecord, 'violations' | 'failure' | 'asked'> | null {
+  const wasTold = findQuestion(task) !== undefined;
   if (lost.length === 0 || wasTold || attempt.editedBy !== undefined || isAllowed(run, task.spec, 'incomplete')) return null;
 
   const violations = lost.map(({ summary }): work.Violation => ({ rule: 'work-lost', detail: summary }));
-  const hunks = lost.map(({ summary, lines }) => [`${summary}:`, ...lines].join('\n'));
-  return { violations, failure: [failureText({ violations }), ...hunks].join('\n\n') };
+  const hunks = lost.map(({ summary, lines }, at) => [`${at + 1}. ${summary}:`, ...lines].join('\n'));
+  const asked = lost.flatMap(({ hunk }) => hunk?.id ?? []);
+  return { violations, asked, failure: [failureText({ violations }), ...hunks].join('\n\n') };
+}
+
+/** The resolution of the task's current conflict that was sent back, if any. */
+export function findQuestion({ attempts }: Pick<work.TaskRecord, 'attempts'>): work.AttemptRecord | undefined {
+  return attempts.find((attempt) => hasLostWork(attempt) && attempt.resolves === attempts.at(-1)!.resolves);
+}
+
+/** An answer still counts if its attempt then fails a check, so that the next attempt need not repeat it. */
+export function collectAnswers(task: work.TaskRecord): work.Answers | undefined {
+  const question = findQuestion(task);
+  if (question?.asked === undefined) return undefined;
+  const later = task.attempts.filter(({ fence }) => fence > question.fence);
+  return { asked: question.asked, messages: later.flatMap(({ explanation, said }) => explanation ?? said ?? []) };
 }
 
 /** Whether the attempt is a resolution that was sent back. */
@@ -60,7 +81,13 @@ export function hasLostWork({ violations }: work.AttemptRecord): boolean {
   return violations.some(({ rule }) => rule === 'work-lost');
 }
 
-function lossReasons({ lost = [] }: work.TakeResult, explanation: string): work.ReviewReason[] {
+/** An agent may replace the work of any task, but may drop only its own. A person decides about a person's lines. */
+function asAccounted({ hunk, lines, answer, isByPerson }: work.LostWork): AccountedHunk | undefined {
+  if (hunk === undefined || answer === undefined || isByPerson) return undefined;
+  return 'dropped' in answer && hunk.side === 'other' ? undefined : { path: hunk.path, side: hunk.side, lines, ...answer };
+}
+
+function lossReasons(lost: readonly work.LostWork[], explanation: string): work.ReviewReason[] {
   const details = lost.map(({ summary, lines }) =>
     [summary, ...lines.map((line) => line.replace(/^([+-])\s*/, '$1 '))].join(' | '),
   );

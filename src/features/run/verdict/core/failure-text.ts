@@ -43,7 +43,7 @@ const advice: Readonly<Record<work.Violation['rule'], string>> = {
   'skip-added': 'Remove the new skip or filter so that every test runs.',
   'conflict-markers': 'Resolve the conflict and remove the markers.',
   'work-lost':
-    'Restore these edits: add each line that is quoted with "+", and remove each that is quoted with "-", in whatever form now fits. If one must not be kept, leave it out and say why in your last message: a person then decides.',
+    'Account for each numbered edit below. Your files seem to lack its lines with "+", and to have its lines with "-" again. If that is an accident, restore the edit. Otherwise leave your files as they are, and end your last message with one line for each edit that you do not restore, starting with its number. Either copy one whole line of code from your files that now does its work, as in "1. `the line`", or, if nothing does its work any more, write "2. dropped: why". A comment is not code. A person has to decide if an answer is missing, or if you drop work of the other change.',
   'empty-change': 'Change the files that the task asks for; saying that it is done changes nothing.',
   'too-large': 'Make the change smaller, and leave out build output and installed dependencies.',
   'task-check-failed': 'Make the named task check pass. If it belongs to a task that has landed, keep what that task did.',

@@ -1,5 +1,6 @@
 /** Builds the prompt of the reviewer agent. */
 import type { work } from '../../../../core/contracts/index.ts';
+import { describeAccounted } from '../../../../core/protocol/runs/accounted-hunks.ts';
 import { checksText } from '../../../../shared/agents/command.ts';
 import { REPRODUCTION_MANIFEST } from '../../../../shared/agents/reproduction-prompt.ts';
 
@@ -22,11 +23,11 @@ If no test can show an objection, as for missing documentation, state it on a li
 
 End your answer with one line: "VERDICT: PASS" if you have no objection, or else "VERDICT: HOLD" followed by the reason.`;
 
-type PromptInput = Pick<work.ReviewerPayload, 'checks' | 'checksOmitted' | 'requirements' | 'draft'> & {
+type PromptInput = Pick<work.ReviewerPayload, 'checks' | 'checksOmitted' | 'requirements' | 'draft' | 'accounted'> & {
   readonly task: Pick<work.TaskSpec, 'title' | 'text'>;
 };
 
-export function reviewPrompt({ task, requirements = [], draft, ...checks }: PromptInput, patch: Buffer): string {
+export function reviewPrompt({ task, requirements = [], draft, accounted = [], ...checks }: PromptInput, patch: Buffer): string {
   const parts = [
     'Review a change that someone else made. It is applied, uncommitted, in the current directory, and HEAD is the code before it.',
     ...describeChange(task, patch),
@@ -35,6 +36,12 @@ export function reviewPrompt({ task, requirements = [], draft, ...checks }: Prom
   if (requirements.length > 0) {
     const list = requirements.map((requirement) => `- ${requirement.text} (${requirement.why})`);
     parts.push(`No test shows these requirements of the task, so check each of them yourself:\n${list.join('\n')}`);
+  }
+  if (accounted.length > 0) {
+    const list = accounted.map((hunk) => `- ${describeAccounted(hunk)}\n${hunk.lines.map((line) => `    ${line}`).join('\n')}`);
+    parts.push(
+      `The change resolves a conflict, and lacks these edits. Check that each replacement does the work of its edit, and that the task needs none that is dropped:\n${list.join('\n')}`,
+    );
   }
   if (draft !== undefined) {
     parts.push(`The review of an earlier version left these tests. Delete those that no longer apply: ${draft.paths.join(', ')}`);

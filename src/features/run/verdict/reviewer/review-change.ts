@@ -17,7 +17,10 @@ const OPINION = /^[ *_`#>\d.)-]*OPINION[*_`]*:[ *_`]*(.+)$/gm;
 
 /** `table` has the run's other activities by name, of which this one is composed. */
 export function reviewerActivity(table: WorkTable): ActivityFunction<work.ReviewerPayload, work.ReviewerResult> {
-  return async ({ base, change, patch, setup, installOnline = false, requirements = [], draft, ...payload }, io) => {
+  return async (
+    { base, change, patch, setup, installOnline = false, requirements = [], draft, accounted = [], ...payload },
+    io,
+  ) => {
     const { run, repository, task, fence, sandbox, agent } = payload;
     const attempt = { run, task: `${task.id} (review)`, fence };
     const clone = { ...attempt, repository, base, setup, sandbox, installOnline, ...(draft && { draft }) };
@@ -26,7 +29,7 @@ export function reviewerActivity(table: WorkTable): ActivityFunction<work.Review
       const request = { ...payload, workspace, failures: [], session: null, role: 'reviewer' as const };
       const { checks = [], task: runnable } = withRunnableChecks(request);
       const allChecks = [...checks, ...runnable.checks.map((command) => ({ command, directory: '' }))];
-      const text = reviewPrompt({ ...clone, ...payload, checks: allChecks, requirements }, await io.blobs.get(patch));
+      const text = reviewPrompt({ ...clone, ...payload, checks: allChecks, requirements, accounted }, await io.blobs.get(patch));
       const result = await table['work.agent']({ ...request, task: { ...task, text } }, io);
       const reason = holdReason(result);
       const hold = reason === null ? null : truncate(reason, REASON_CHARS_MAX, '...');
