@@ -1,5 +1,7 @@
 /** Tasks of one run that change the same lines, with real git and checks. The base has a failing test. */
+import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
+import { conflictNotes } from '../../../src/surfaces/shared/change-notes.ts';
 import { entry, outcomes, overlapping, tested, TIMEOUT, untested } from './overlapping-tasks.ts';
 
 describe('conflicting insertions by two tasks at the same place', TIMEOUT, () => {
@@ -107,16 +109,29 @@ describe("an agent's conflict resolution", TIMEOUT, () => {
 
   it('that drops the other side is sent back once at no cost, and then held with the hunk and the reason', async () => {
     const { together, script, prompt, typed } = overlapping('dropped-side');
-    script('merge', 'echo b > setting; echo Only one can apply.');
+    script('merge', 'echo b > setting; echo 1. dropped: only one can apply.');
     const { b } = await together({ a: 'echo a > setting', b: 'echo b > setting' }, '--max-attempts', '1');
     expect(outcomes(b)).toEqual(['conflict', 'sent-back', 'held']);
-    expect(prompt()).toContain('setting: the resolution undoes an edit of the other change:\n+a');
+    expect(prompt()).toContain('1. setting: the resolution undoes an edit of the other change:\n+a');
     expect(prompt()).not.toContain('Resolve the conflicts');
     expect(b.needsReview.map(({ detail }) => detail)).toEqual([
       'setting: the resolution undoes an edit of the other change | + a',
-      'its agent says: Only one can apply.',
+      'its agent says: 1. dropped: only one can apply.',
     ]);
     expect(await typed('verify', '1')).toMatchObject({ code: 0, findings: [] });
+  });
+
+  it('that accounts for each hunk is ready, and the summary and the reviewer get the list', async () => {
+    const { together, script, typed, outside } = overlapping('accounted');
+    script('merge', "echo both > setting; echo '**1.** `both`'; echo '2) dropped: it is covered'");
+    script('reviewer', `printf %s "$SKEIN_PROMPT" > ${outside}/review; echo 'VERDICT: PASS'`);
+    const { b } = await together({ a: 'echo a > setting', b: 'echo b > setting' }, '--reviewer', `sh ${outside}/reviewer.sh`);
+    expect(outcomes(b)).toEqual(['conflict', 'sent-back', 'landed']);
+
+    const notes = ["setting: the other change's `a` is replaced by `both`", "setting: this task's `b` is dropped: it is covered"];
+    expect(conflictNotes((await typed('runs', 'show', '1')).tasks[1])).toEqual(expect.arrayContaining(notes));
+    for (const note of notes) expect(readFileSync(`${outside}/review`, 'utf8')).toContain(note);
+    expect(await typed('replay', '1')).toMatchObject({ code: 0 });
   });
 
   it('that undoes a cleanly merged line is ready once it restores it, whatever tests both sides have', async () => {

@@ -92,7 +92,33 @@ describe("skein land for a subset of a run's tasks, without an agent,", TIMEOUT,
   });
 });
 
+describe("landing on a branch that has a person's newer commit", TIMEOUT, () => {
+  it('has the agent repair the task that merges cleanly and fails the checks', async () => {
+    const { top, run, typed, script, show, prompt, resolutions } = overlapping('clean-failure', { name: 'old\n' });
+    await run({ a: entry('a'), b: 'echo old > caller' }, '--check', 'test ! -e caller || cmp name caller');
+    commit(top, { name: 'newer\n' });
+    expect((await typed('land', '--no-resolve')).next).toContain('let an agent repair that: skein land 1');
+
+    script('merge', 'cp name caller');
+    expect(await typed('land')).toMatchObject({ code: 0, tasks: ['a', 'b'] });
+    expect(resolutions()).toBe(1);
+    expect(prompt()).toMatch(/DO b.*Change name.*cmp name caller/s);
+    expect(show('HEAD:caller')).toBe('newer');
+  });
+
+  it("holds a resolution that replaces the person's line, whatever its agent answers", async () => {
+    const { top, run, typed, script, show } = overlapping('persons-line');
+    await run({ a: 'echo a > setting' });
+    commit(top, { setting: 'mine\n' });
+    script('merge', "echo both > setting; echo '1-2. `both`'");
+    expect((await typed('land')).what).toContain('undoes an edit of the other change | + mine');
+    expect(show('HEAD:setting')).toBe('mine');
+  });
+});
+
 describe('landing a task that edits the lines of an excluded task', TIMEOUT, () => {
+  const ANSWER = "echo '1. `b`'";
+
   async function stacked(name) {
     const site = overlapping(name);
     await site.run(
@@ -110,14 +136,14 @@ describe('landing a task that edits the lines of an excluded task', TIMEOUT, () 
     const refused = await typed('land', '1', 'b', '--no-resolve');
     expect(refused.next).toBe('let its agent resolve the conflict: skein land 1 b');
 
-    script('merge', 'echo b > setting');
+    script('merge', `echo b > setting; ${ANSWER}`);
     expect(await typed('land', '1', 'b')).toMatchObject({ code: 0, tasks: ['b'] });
     expect(show('HEAD:setting')).toBe('b');
     expect(await waiting(typed)).toEqual(['a']);
 
     script('merge', `printf 'a and b\\nonly a\\n' > setting`);
     expect(await typed('land')).toMatchObject({ code: 0, tasks: ['a'] });
-    expect(resolutions()).toBe(2);
+    expect(resolutions()).toBe(3);
     expect(git(top, 'rev-parse', 'skein/1')).toBe(tip);
     expect(await waiting(typed)).toEqual([]);
     expect(await typed('verify', '1')).toMatchObject({ code: 0, findings: [] });
@@ -126,17 +152,17 @@ describe('landing a task that edits the lines of an excluded task', TIMEOUT, () 
 
   it('holds a resolution that copies an excluded line, and reuses it once approved although the branch has moved', async () => {
     const { top, typed, script, resolutions } = await stacked('copied');
-    script('merge', `printf 'b\\nonly a\\n' > setting`);
+    script('merge', `printf 'b\\nonly a\\n' > setting; ${ANSWER}`);
     expect((await typed('land', '1', 'b')).what).toContain('adds a line of a task that is left out: only a');
     await typed('approve', '1', 'b.2');
     commit(top, { other: '' });
     expect(await typed('land', '1', 'b')).toMatchObject({ code: 0 });
-    expect(resolutions()).toBe(1);
+    expect(resolutions()).toBe(2);
   });
 
   it('keeps the edits that a reply added to the conflict resolution when the whole run lands later', async () => {
     const { typed, script, reply, show } = await stacked('amended');
-    script('merge', 'echo b > setting; echo bad > value');
+    script('merge', `echo b > setting; echo bad > value; ${ANSWER}`);
     await typed('land', '1', 'b');
     script('merge', 'echo b > setting; echo good > value; echo asked > extra');
     await reply('b', 'true');
@@ -147,7 +173,7 @@ describe('landing a task that edits the lines of an excluded task', TIMEOUT, () 
 
   it('leaves no task waiting for the user if the conflict resolution fails and the whole run lands instead', async () => {
     const { typed, script } = await stacked('abandoned');
-    script('merge', 'echo b > setting; echo bad > value');
+    script('merge', `echo b > setting; echo bad > value; ${ANSWER}`);
     expect((await typed('land', '1', 'b')).what).toContain('is not done');
     expect(await typed('land')).toMatchObject({ code: 0, tasks: ['a', 'b'] });
     expect(await waiting(typed)).toEqual([]);

@@ -28,8 +28,8 @@ export interface LostWork {
   readonly lines: readonly string[];
   /** Absent in the entry that counts the hunks beyond the limit. `own` is the side of the agent that resolves. */
   readonly hunk?: { readonly id: string; readonly side: 'own' | 'other'; readonly path: string };
-  /** Set if a person's commit may have made the hunk. */
-  readonly isByPerson?: true;
+  /** Set if someone other than the resolving task may have made the hunk. */
+  readonly author?: 'person' | 'other-task';
   /** Set if the agent has given a valid answer. */
   readonly answer?: HunkAnswer;
 }

@@ -4,7 +4,8 @@ import type { HunkAnswer } from '../../../../core/protocol/runs/accounted-hunks.
 import { sha256Hex } from '../../../../core/kernel/index.ts';
 import { truncate, truncateAfter } from '../../../../core/kernel/truncate.ts';
 import { findAnswer } from './answers.ts';
-import { type FileVersions, findSuspects, parseFile, type Side, type Suspect } from './lost-work.ts';
+import { type FileVersions, findSuspects, parseFile, type Suspect } from './lost-work.ts';
+import type { Side } from './side-diff.ts';
 
 export interface AccountInput {
   readonly files: readonly FileVersions[];

@@ -17,12 +17,15 @@ interface Replacement {
 const NUMBERS = String.raw`\d+(?:\s*(?:,|,? and|&|[-–])\s*#?\d+)*`;
 /** The start of an item, as in `1.`, `- **2)**`, `Hunks 1-3:` or `| 4 |`. */
 const ITEM = new RegExp(
-  String.raw`^[\s>#*_+|([\x60-]*(?:(?:hunk|edit|item)s?\s+#?)?(${NUMBERS})(?:[*_]*\s*(?:[.:)\]|](?!\d)|[-–—]\s|[—→(])|\*\*)`,
+  String.raw`^[\s>#*_+|([\x60-]*(?:(?:hunk|edit|item)s?\s+#?)?(${NUMBERS})(?:[*_]*\s*(?:[.:)\]|](?!\d)|[-–—]\s|[—→(\x60])|\*\*)`,
   'i',
 );
 const DROPPED = /(?:^|[:|–—→]|\s-\s)[\s*_`"-]*dropped[*_`]*\s*(?:[:.,(|–—-]|(?=because|since|as ))[\s*_`]*(.*)/im;
+/** A sentence that starts with the word counts only if it quotes no replacement. */
+const DROPPED_IN_PROSE = /^[\s*_]*dropped[*_]* +(.*)/i;
 const NO_REASON = /^(?:$|(?:nothing|none|n\/a)\b|why\W*$)/i;
 const FRAGMENT_WORDS_MIN = 3;
+const QUOTE_PARTS_MAX = 16;
 
 /** Returns the newest valid answer that the `messages`, oldest first, give to the hunk with this number. */
 export function findAnswer(
@@ -37,16 +40,26 @@ export function findAnswer(
   const known = files.flatMap((file) => file[suspect.side].map(({ text }) => asPhrase(text)));
 
   for (const item of items.toReversed()) {
-    const why = DROPPED.exec(item)?.[1]?.replace(/[\s|]+$/, '');
-    if (why !== undefined && !NO_REASON.test(why)) return { dropped: why };
+    const answer =
+      readDropped(DROPPED, item) ?? readReplacement(item, replacements, known) ?? readDropped(DROPPED_IN_PROSE, item);
+    if (answer !== undefined) return answer;
+  }
+  return undefined;
+}
 
-    for (const quote of findQuotes(item).map(asPhrase)) {
-      const isFragment = quote.trim().split(' ').length >= FRAGMENT_WORDS_MIN && !known.some((line) => line.includes(quote));
-      const matches = (form: string): boolean =>
-        form === quote || (isFragment && 2 * quote.length >= form.length && form.includes(quote));
-      const found = replacements.find(({ forms, whole }) => whole === quote || forms.some(matches));
-      if (found !== undefined) return { replacement: found.text.trim() };
-    }
+function readDropped(pattern: RegExp, item: string): HunkAnswer | undefined {
+  const why = pattern.exec(item)?.[1]?.replace(/[\s|]+$/, '');
+  return why === undefined || NO_REASON.test(why) ? undefined : { dropped: why };
+}
+
+/** Half of a line is enough, unless one of the side's `known` lines has those words too. */
+function readReplacement(item: string, replacements: readonly Replacement[], known: readonly string[]): HunkAnswer | undefined {
+  for (const quote of findQuotes(item).map(asPhrase)) {
+    const isLongEnough = quote.trim().split(' ').length >= FRAGMENT_WORDS_MIN;
+    const isPartOf = (form: string): boolean =>
+      isLongEnough && 2 * quote.length >= form.length && form.includes(quote) && !known.some((line) => line.includes(quote));
+    const found = replacements.find(({ forms, whole }) => whole === quote || forms.includes(quote) || forms.some(isPartOf));
+    if (found !== undefined) return { replacement: found.text.trim() };
   }
   return undefined;
 }
@@ -71,9 +84,9 @@ function itemsFor(number: number, message: string): string[] {
 function findQuotes(item: string): string[] {
   return item.split('\n').flatMap((line) => {
     const parts = line.split(/[`"“”]+/);
-    const spans = parts.flatMap((_, start) =>
-      parts.slice(start).map((__, more) => parts.slice(start, start + more + 1).join(' ')),
-    );
+    const spansFrom = (start: number): string[] =>
+      parts.slice(start, start + QUOTE_PARTS_MAX).map((_, more) => parts.slice(start, start + more + 1).join(' '));
+    const spans = [line, ...[...parts.keys()].flatMap(spansFrom)];
     return spans.toSorted((a, b) => b.length - a.length).flatMap((span) => [span, span.replace(/^\s*[-+*>]+\s/, '')]);
   });
 }

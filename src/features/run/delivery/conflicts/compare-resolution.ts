@@ -4,7 +4,8 @@ import type { PureThread } from '../../../../runtime/embedded/index.ts';
 import type { ChangedFile, FileVersion, TreeEditor } from '../../checks/io/index.ts';
 import { isHandWritten } from '../../verdict/core/screening/hand-written.ts';
 import type { AppliedChange } from './apply-change.ts';
-import type { FileVersions, Side, Version } from './lost-work.ts';
+import type { FileVersions, Version } from './lost-work.ts';
+import type { Side } from './side-diff.ts';
 
 /** The four versions are commits or trees. */
 export interface Resolution extends Readonly<Record<Version, string>> {

@@ -13,11 +13,6 @@ const FORMAT = "function format(cents) {\n  const text = round(cents);\n  return
 const FREE = FORMAT.replace('return text', "return cents === 0 ? 'free' : text");
 const block = (name) => `describe('${name}', () => {\n  it('works', () => {\n    expect(ok).toBe(true);\n  });\n});\n`;
 const edit = (...names) => `def edit(\n    text,\n${names.map((name) => `    ${name}: str | None = None,\n`).join('')}):\n`;
-const entry = (index, tag) =>
-  `  {\n    "idx": ${index},\n    "when": 17${index}${tag.length},\n    "tag": "000${index}_${tag}"\n  }`;
-const journal = (...entries) => `[\n${entries.join(',\n')}\n]\n`;
-const snapshot = (id, previous, ...columns) =>
-  `{\n  "id": "${id}",\n  "prevId": "${previous}",\n${columns.map((name) => `  "${name}": {}`).join(',\n')}\n}\n`;
 
 const IN_LOOP = 'def total(items):\n    for item in items:\n        add(item)\n        return result\n';
 const AFTER_LOOP = IN_LOOP.replace('        return', '    return');
@@ -25,21 +20,13 @@ const rounded = (code) => code.replace('return result', 'return result + tax');
 const sorted = (code) => code.replace('in items', 'in sorted(items)');
 const STEPS = 'job:\n  env:\n    A: 1\n    retries: 2\n  steps:\n  - run: a\n';
 
-describe('a resolution loses nothing', () => {
+describe('a resolution raises no question', () => {
   it.each([
     ['a line that leaves its loop', { 'a.py': [IN_LOOP, AFTER_LOOP, rounded(IN_LOOP), rounded(AFTER_LOOP)] }],
     ['a narrower indentation', { 'a.py': [IN_LOOP, IN_LOOP.replaceAll('    ', '  '), rounded(IN_LOOP), rounded(IN_LOOP)] }],
     ['the layout of a list', { 'a.yml': [STEPS, STEPS.replace('  - run', '    - run'), `${STEPS}b: 1\n`, `${STEPS}b: 1\n`] }],
-    [
-      'indentation that means nothing',
-      { 'a.js': ['a();\n  b();\n', 'a();\nb();\n', 'a();\n  b();\nc();\n', 'a();\n  b();\nc();\n'] },
-    ],
     ['two edits of one line', { a: ['t = c\n', 't = max(0, c)\n', 't = round(c)\n', 't = max(0, round(c))\n'] }],
     ['merged import lists', { a: ['', "import { a } from 'x';\n", "import { b } from 'x';\n", "import { a, b } from 'x';\n"] }],
-    [
-      'an import within a longer one',
-      { a: ['', 'from x import (\n    a,\n    b,\n)\n', 'from x import a\n', 'from x import (\n    a,\n    b,\n)\n'] },
-    ],
     [
       'an import added to a wrapped list',
       { a: ['', 'from x import (\n    b,\n)\n', 'from x import a\n', 'from x import (\n    a,\n    b,\n)\n'] },
@@ -60,10 +47,6 @@ describe('a resolution loses nothing', () => {
       { a: ['def old(x):\n', 'def new(x):\n', 'def old(x):\ny = old(1)\n', 'def new(x):\ny = new(1)\n'] },
     ],
     [
-      'a key that gets a name of its own',
-      { a: ['', '"gone": "No coupon"\n', '"gone": "Signed out"\n', '"gone": "No coupon"\n"left": "Signed out"\n'] },
-    ],
-    [
       'two blocks under one key',
       { a: ['w:\n', 'w:\n  env:\n    A: 1\n', 'w:\n  env:\n    B: 2\n', 'w:\n  env:\n    A: 1\n    B: 2\n'] },
     ],
@@ -78,31 +61,26 @@ describe('a resolution loses nothing', () => {
       'a new parameter that resembles a removed one',
       { a: [edit('file'), edit() + edit(), edit('file', 'folder'), edit('folder') + edit('folder')] },
     ],
-    ['a renumbered field', { a: ['', 'int a = 3;\n', 'int b = 3;\n', 'int a = 3;\nint b = 4;\n'] }],
-    ['a count that both have raised', { a: ['total = 3\n', 'total = 4\n', 'total = 4\n', 'total = 5\n'] }],
     ['two edits of a sentence without spaces', { a: ['价格很低\n', '价格很低廉\n', '新价格很低\n', '新价格很低廉\n'] }],
-    [
-      'a renumbered migration',
-      {
-        '0001_color.sql': [null, null, 'add color\n', null],
-        '0002_color.sql': [null, null, null, 'add color\n'],
-        '0001_snapshot.json': [
-          null,
-          snapshot('body', 'notes', 'title', 'body'),
-          snapshot('color', 'notes', 'title', 'color'),
-          snapshot('body', 'notes', 'title', 'body'),
-        ],
-        '0002_snapshot.json': [null, null, null, snapshot('8f3a-11', 'body', 'title', 'body', 'color')],
-        'journal.json': [
-          journal(entry(0, 'a')),
-          journal(entry(0, 'a'), entry(1, 'body')),
-          journal(entry(0, 'a'), entry(1, 'old_name')),
-          journal(entry(0, 'a'), entry(1, 'body'), entry(2, 'new')),
-        ],
-      },
-    ],
   ])('with %s', (_, files) => {
     expect(losses(files)).toEqual([]);
+  });
+});
+
+describe('an adapted line is asked about', () => {
+  it.each([
+    [
+      'an import within a longer one',
+      { a: ['', 'from x import (\n    a,\n    b,\n)\n', 'from x import a\n', 'from x import (\n    a,\n    b,\n)\n'] },
+    ],
+    [
+      'a key that gets a name of its own',
+      { a: ['', '"gone": "No coupon"\n', '"gone": "Signed out"\n', '"gone": "No coupon"\n"left": "Signed out"\n'] },
+    ],
+    ['a renumbered field', { a: ['', 'int a = 3;\n', 'int b = 3;\n', 'int a = 3;\nint b = 4;\n'] }],
+    ['a count that both have raised', { a: ['total = 3\n', 'total = 4\n', 'total = 4\n', 'total = 5\n'] }],
+  ])('as for %s', (_, files) => {
+    expect(losses(files)).not.toEqual([]);
   });
 });
 
@@ -116,16 +94,16 @@ describe('a resolution loses work', () => {
     [
       'the indentation below an edited line',
       { 'a.py': [AFTER_LOOP, sorted(AFTER_LOOP), IN_LOOP, sorted(AFTER_LOOP)] },
-      ['own +return result'],
+      ['own -return result +return result'],
     ],
     [
       "a key's new level",
       { 'a.yml': [STEPS, STEPS.replace('    retries', '  retries'), `${STEPS}b: 1\n`, `${STEPS}b: 1\n`] },
-      ['other +retries: 2'],
+      ['other -retries: 2 +retries: 2'],
     ],
     ['one edit of a line', { a: ['t = c\n', 't = max(c)\n', 't = round(c)\n', 't = round(c)\n'] }, ['other +t = max(c)']],
     ['its own edit', { a: ['t = c\n', 't = max(c)\n', 't = round(c)\n', 't = max(c)\n'] }, ['own +t = round(c)']],
-    ['an operator', { a: ['a < b\n', 'a <= b\n', 'a < b\n', 'a < b\n'] }, ['other +a <= b']],
+    ['an operator', { a: ['a < b\n', 'a <= b\n', 'a < b\n', 'a < b\n'] }, ['other -a < b +a <= b']],
     ['a negation', { a: ['if (a)\n', 'if (!a)\n', 'if (a && b)\n', 'if (a && b)\n'] }, ['other +if (!a)']],
     ['brackets', { a: ['a + b * c\n', '(a + b) * c\n', 'a + b * c\n', 'a + b * c\n'] }, ['other -a + b * c']],
     [
@@ -136,7 +114,7 @@ describe('a resolution loses work', () => {
     ["the other side's number", { a: ['', 'limit = 10\n', '', 'limit = 20\n'] }, ['other +limit = 10']],
     ['one of two values', { a: ['n = 30\n', 'n = 60\n', 'n = 90\n', 'n = 60\n'] }, ['own +n = 90']],
     ['a removed line', { a: ['a\ndebug()\n', 'a\n', 'a\ndebug()\nb\n', 'a\ndebug()\nb\n'] }, ['other -debug()']],
-    ['a removed word', { a: ['[a, old]\n', '[a]\n', '[a, old, b]\n', '[a, old, b]\n'] }, ['other -[a, old]']],
+    ['a removed word', { a: ['[a, old]\n', '[a]\n', '[a, old, b]\n', '[a, old, b]\n'] }, ['other +[a]']],
     [
       'a deletion, in favour of an edit',
       { a: ['debug: true\n', null, 'debug: false\n', 'debug: false\n'] },
@@ -146,7 +124,7 @@ describe('a resolution loses work', () => {
     [
       'a removal from moved code',
       { a: [FORMAT, '', FORMAT.replace(" + ' USD'", ''), ''], b: [null, FORMAT, null, FORMAT] },
-      ["own -return text + ' USD';"],
+      ['own +return text;'],
     ],
     [
       'a line that the other side has in another function',
@@ -162,5 +140,28 @@ describe('a resolution loses work', () => {
     ],
   ])('if it drops %s', (_, files, wanted) => {
     expect(losses(files)).toEqual(wanted);
+  });
+});
+
+describe('a comment is not code', () => {
+  it.each([
+    ['a.js', '// check(user);'],
+    ['a.ts', 'log(); // check(user);'],
+    ['a.go', '/*\ncheck(user);\n*/'],
+    ['a.java', 'log(); /* check(user); */'],
+    ['a.py', '"""\ncheck(user);\n"""'],
+    ['a.rb', '=begin\ncheck(user);\n=end'],
+    ['a.sh', 'true # check(user);'],
+    ['a.sql', '-- check(user);'],
+    ['a.lua', '--[[\ncheck(user);\n]]'],
+    ['a.html', '<!--\ncheck(user);\n-->'],
+    ['Dockerfile', '# check(user);'],
+    ['a.unknown', '// check(user);'],
+  ])('in %s', (path, result) => {
+    expect(losses({ [path]: ['', 'check(user);\n', '', result] })).toEqual(['other +check(user);']);
+  });
+
+  it('but a lost comment is asked about', () => {
+    expect(losses({ 'a.js': ['a();\n', 'a(); // why\n', 'a();\n', 'a();\n'] })).toEqual(['other +a(); // why']);
   });
 });

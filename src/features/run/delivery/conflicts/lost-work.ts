@@ -2,11 +2,9 @@
  * Finds the hunks of either side that a conflict resolution may have lost. What a side added must still be in the result, in any
  * file, and what it removed must not return. The agent is asked about each, so a false alarm costs only one call.
  */
-import { findEdits } from '../../verdict/strength/find-edits.ts';
-import { type Line, statementAt, toLines, without } from './source-lines.ts';
+import { type Hunk, type Side, SideDiff } from './side-diff.ts';
+import { byPlace, type Line, statementAt, toLines, without } from './source-lines.ts';
 
-/** `own` is the change whose agent resolves the conflict. */
-export type Side = 'own' | 'other';
 export type Version = Side | 'base' | 'result';
 
 /** A version is null where the file does not exist. */
@@ -18,13 +16,6 @@ export interface FileVersions extends Readonly<Record<Version, string | null>> {
   readonly fork?: string | null;
 }
 
-export interface Hunk {
-  readonly side: Side;
-  readonly path: string;
-  readonly added: readonly Line[];
-  readonly removed: readonly Line[];
-}
-
 export interface Suspect extends Hunk {
   /** The added lines that the result lacks, and the removed lines that it has. */
   readonly missing: readonly Line[];
@@ -34,8 +25,6 @@ export interface Suspect extends Hunk {
 export type ParsedFile = Pick<FileVersions, 'path' | 'keeps'> & Readonly<Record<Version | 'fork', readonly Line[]>>;
 
 const OPPOSITE = { own: 'other', other: 'own' } as const;
-
-const byPlace = ({ block, key }: Line): string => `${block}\0${key}`;
 
 export function parseFile({ path, keeps, fork, ...texts }: FileVersions): ParsedFile {
   const base = toLines(path, texts.base);
@@ -51,29 +40,27 @@ export function findSuspects(files: readonly ParsedFile[]): Suspect[] {
 }
 
 class Comparison {
-  readonly #hunks: Readonly<Record<Side, readonly Hunk[]>>;
+  readonly #diffs: Readonly<Record<Side, SideDiff>>;
   /** The places at which the result has fewer lines than both diffs give. */
   readonly #absent: ReadonlySet<string>;
-  /** The lines of the result that neither diff gives, because the agent wrote or moved them. */
-  readonly #written: ReadonlySet<Line>;
-  /** The written lines, also as a whole with the list that has them. */
-  readonly #statements: readonly Line[];
+  /** By key, the lines of the result that neither diff gives, because the agent wrote or moved them. */
+  readonly #written: ReadonlyMap<string, readonly Line[]>;
+  /** The written lines, and each list that has one as a single line. */
+  readonly #statements: readonly (Line & { readonly isList?: true })[];
 
   constructor(files: readonly ParsedFile[]) {
     const expected = files.flatMap(expectedLines);
     const result = files.flatMap((file) => file.result);
     const written = new Set(without(result, expected, byPlace));
-    this.#hunks = { own: files.flatMap((file) => diff(file, 'own')), other: files.flatMap((file) => diff(file, 'other')) };
+    const lists = files
+      .flatMap((file) => file.result.map((_, at) => statementAt(file.result, at)))
+      .filter((lines) => lines.length > 1 && lines.some((line) => written.has(line)))
+      .map((lines) => ({ ...lines[0]!, words: lines.flatMap(({ words }) => words), isList: true as const }));
+
+    this.#diffs = { own: new SideDiff(files, 'own'), other: new SideDiff(files, 'other') };
     this.#absent = new Set(without(expected, result, byPlace).map(byPlace));
-    this.#written = written;
-    this.#statements = files.flatMap(({ result: lines }) =>
-      lines.flatMap((line, at) => {
-        const statement = statementAt(lines, at);
-        if (!statement.some((part) => written.has(part))) return [];
-        const whole = { ...line, words: statement.flatMap(({ words }) => words) };
-        return written.has(line) ? [line, whole] : whole;
-      }),
-    );
+    this.#written = Map.groupBy(written, ({ key }) => key);
+    this.#statements = [...written, ...lists];
   }
 
   suspects(file: ParsedFile, side: Side): Suspect[] {
@@ -81,50 +68,46 @@ class Comparison {
     const start = side === 'own' ? file.base : file.fork;
     const gained = new Set(without(file[side], start, byPlace).map(byPlace));
     const lost = new Set(without(start, file[side], byPlace).map(byPlace));
+    const isMissing = (line: Line): boolean => gained.has(byPlace(line)) && !this.#isKept(side, line);
+    const hasReturned = (line: Line): boolean =>
+      lost.has(byPlace(line)) ? this.#hasReturned(side, line) : isOrderReverted(file, side, line);
 
-    return this.#hunks[side]
+    return this.#diffs[side].hunks
       .filter(({ path }) => path === file.path)
-      .map((hunk) => ({
-        ...hunk,
-        missing: hunk.added.filter((line) => gained.has(byPlace(line)) && !this.#isKept(hunk, line)),
-        returned: hunk.removed.filter((line) =>
-          lost.has(byPlace(line)) ? this.#hasReturned(file, hunk, line) : isOrderReverted(file, side, line),
-        ),
-      }))
+      .map((hunk) => ({ ...hunk, missing: hunk.added.filter(isMissing), returned: hunk.removed.filter(hasReturned) }))
       .filter(({ missing, returned }) => missing.length + returned.length > 0);
   }
 
-  /** Whether the result has the line, as it is or with the edits of the opposite side. */
-  #isKept(hunk: Hunk, line: Line): boolean {
+  /** Whether the result has an added line: as it is, or in a written line that also has the edits of the opposite side. */
+  #isKept(side: Side, line: Line): boolean {
     if (!this.#absent.has(byPlace(line))) return true;
-    const opposite = this.#hunks[OPPOSITE[hunk.side]];
-    const origin = findVersion(line, hunk, this.#hunks[hunk.side], 'removed');
-    const contesting = origin && opposite.find(({ removed }) => removed.includes(origin));
-    const rival = contesting && findVersion(origin, contesting, opposite, 'added');
-    if (contesting && !rival && origin.key === line.key) return true;
+    const opposite = this.#diffs[OPPOSITE[side]];
+    const origin = this.#diffs[side].counterpart(line);
+    const rival = origin && opposite.counterpart(origin);
+    const isMovedAndDeleted = origin?.key === line.key && opposite.changes(origin) && rival === undefined;
+    if (isMovedAndDeleted) return true;
 
     const needed = rival ? without(line.words, without(origin.words, rival.words)) : line.words;
     const unwanted = without(origin?.words ?? [], line.words);
-    const hasMovedBack = ({ block }: Line): boolean => block === origin?.block && block !== line.block;
-    const isVersion = (words: readonly string[], written: Line): boolean =>
-      written.words.length <= 2 * words.length + (rival?.words.length ?? 0) &&
-      (written.words[0] === words[0] || this.#written.has(written)) &&
-      without(words, written.words).length === 0 &&
-      without(unwanted, without(written.words, words)).length === unwanted.length &&
-      !hasMovedBack(written);
-    return [needed, withRenames(needed, opposite)].some((words) => this.#statements.some((written) => isVersion(words, written)));
+    const renamed = needed.map((word) => opposite.renames.get(word) ?? word);
+    return this.#statements.some(({ words, block, isList }) => {
+      const isUnrelated = words.length > 2 * needed.length + (rival?.words.length ?? 1) || (isList && words[0] !== needed[0]);
+      const hasMovedBack = block === origin?.block && block !== line.block;
+      if (isUnrelated || hasMovedBack) return false;
+      const kept = [needed, renamed].find((wanted) => without(wanted, words).length === 0);
+      return kept !== undefined && !without(words, kept).some((word) => unwanted.includes(word));
+    });
   }
 
-  /** Whether the result has a removed line as it was, or as the opposite side has edited or moved it. */
-  #hasReturned({ result }: ParsedFile, hunk: Hunk, line: Line): boolean {
-    if (findVersion(line, hunk, this.#hunks[hunk.side], 'added') !== undefined) {
-      return result.some((other) => this.#written.has(other) && byPlace(other) === byPlace(line));
-    }
-    const opposite = this.#hunks[OPPOSITE[hunk.side]];
-    const contesting = opposite.find(({ removed }) => removed.includes(line));
-    const rival = contesting && findVersion(line, contesting, opposite, 'added');
-    if (rival !== undefined && !this.#absent.has(byPlace(rival))) return true;
-    return [...this.#written].some((other) => other.key === line.key && other.path === line.path);
+  /** Whether the result has a removed line: as it was, or, if it was deleted, as the opposite side has edited or moved it. */
+  #hasReturned(side: Side, line: Line): boolean {
+    const copies = (this.#written.get(line.key) ?? []).filter(({ path }) => path === line.path);
+    if (copies.some(({ block }) => block === line.block)) return true;
+
+    const rival = this.#diffs[OPPOSITE[side]].counterpart(line);
+    const keepsRival =
+      rival !== undefined && (rival.key === line.key ? !this.#absent.has(byPlace(rival)) : this.#isKept(OPPOSITE[side], rival));
+    return (copies.length > 0 || keepsRival) && this.#diffs[side].counterpart(line) === undefined;
   }
 }
 
@@ -134,39 +117,6 @@ function expectedLines({ base, fork, own, other }: ParsedFile): Line[] {
   const added = minus(minus(own, base), minus(other, fork));
   const removed = minus(minus(base, own), minus(base, other));
   return [...minus(other, removed), ...added];
-}
-
-function diff(file: ParsedFile, side: Side): Hunk[] {
-  const { path, base, [side]: lines } = file;
-  const asText = (all: readonly Line[]): string => all.map((line) => `${byPlace(line).replaceAll('\n', '\t')}\n`).join('');
-  return findEdits({ path, before: asText(base), after: asText(lines) }).map(({ oldStart, oldEnd, start, end }) => ({
-    side,
-    path,
-    added: lines.slice(start, end),
-    removed: base.slice(oldStart, oldEnd),
-  }));
-}
-
-/** The line's counterpart in a side's diff: the most similar one of its hunk, or else a copy that has moved. */
-function findVersion(line: Line, hunk: Hunk, all: readonly Hunk[], kind: 'added' | 'removed'): Line | undefined {
-  const similarity = ({ words }: Line): number =>
-    1 -
-    Math.max(without(words, line.words).length, without(line.words, words).length) / Math.max(words.length, line.words.length);
-  const [closest] = hunk[kind].filter((other) => similarity(other) >= 0.5).toSorted((a, b) => similarity(b) - similarity(a));
-  return closest ?? all.flatMap((other) => other[kind]).find(({ key }) => key === line.key);
-}
-
-/** Applies each edit of the hunks that replaces one word of a line with another. */
-function withRenames(words: readonly string[], hunks: readonly Hunk[]): string[] {
-  const renames = new Map<string, string>();
-  for (const { added, removed } of hunks.filter((hunk) => hunk.added.length === hunk.removed.length)) {
-    for (const [at, { words: before }] of removed.entries()) {
-      const after = added[at]!.words;
-      const changed = [...before.keys()].filter((index) => before[index] !== after[index]);
-      if (before.length === after.length && changed.length === 1) renames.set(before[changed[0]!]!, after[changed[0]!]!);
-    }
-  }
-  return words.map((word) => renames.get(word) ?? word);
 }
 
 /** Whether a line that the side has moved within its block is between its earlier neighbours again. */

@@ -20,7 +20,7 @@ import { type AppliedChange, applyChange } from './apply-change.ts';
 import { compareResolution } from './compare-resolution.ts';
 import { FileLines, type LineCounts } from './file-lines.ts';
 import { keepApproval } from './keep-approval.ts';
-import type { Side } from './lost-work.ts';
+import type { Side } from './side-diff.ts';
 import { markConflicts } from './marked-workspace.ts';
 import { findChangingTasks, findLeftOutLines } from './other-changes.ts';
 
@@ -80,7 +80,7 @@ async function takeMerge(
   return {
     ...taken,
     unresolved,
-    lost: await markPeoplesWork(io, options, lost, base, { own: onto, other: commit }),
+    lost: await withAuthors(io, options, lost, { task: payload.task, fork: base, own: onto, other: commit }),
     violations: [...markers, ...taken.violations.filter(({ rule }) => rule !== 'empty-change')],
     review: (taken.review ?? []).filter(({ detail }) => !detail.startsWith(ONLY_COMMENTS)),
   };
@@ -88,7 +88,7 @@ async function takeMerge(
 
 async function inspectResolvedChange(
   { io, options, trees, pure }: Site,
-  { base: onto, derived = [], answers }: work.TakePayload,
+  { task, base: onto, derived = [], answers }: work.TakePayload,
   { change, isRevised, ...carry }: NonNullable<work.TakePayload['resolves']>,
   taken: work.TakeResult,
 ): Promise<work.TakeResult> {
@@ -117,28 +117,33 @@ async function inspectResolvedChange(
   return {
     ...taken,
     ...found,
-    lost: await markPeoplesWork(io, options, lost, fork, { other: onto }),
+    lost: await withAuthors(io, options, lost, { task, fork, other: onto }),
     violations: [...markers, ...taken.violations],
     review: [...boundedReasons(copied), ...(taken.review ?? [])],
   };
 }
 
-/** Marks the hunks in files that a person has changed between `fork` and the tip of their side. */
-async function markPeoplesWork(
+/**
+ * Attributes each hunk by who has changed its file between `fork` and the tip of its side. The own side of a merge is the run's
+ * branch, which may also have the work of people and of other tasks.
+ */
+async function withAuthors(
   io: GitIo,
   options: ObjectOptions,
   lost: readonly work.LostWork[],
-  fork: string,
-  tips: Partial<Record<Side, string>>,
+  { task, fork, ...tips }: Record<'task' | 'fork' | 'other', string> & { readonly own?: string },
 ): Promise<work.LostWork[]> {
-  const marked: work.LostWork[] = [];
+  const firstRound = (id: string): string => id.replace(/(?:\.\d+)+$/, '');
+  const attributed: work.LostWork[] = [];
   for (const loss of lost) {
     const { hunk } = loss;
     const to = hunk && tips[hunk.side];
     const authors = hunk && to ? await findChangingTasks(io, options, { from: fork, to, paths: [hunk.path] }) : [];
-    marked.push(authors.includes(null) ? { ...loss, isByPerson: true } : loss);
+    if (authors.includes(null)) attributed.push({ ...loss, author: 'person' });
+    else if (authors.some((id) => firstRound(id!) !== firstRound(task))) attributed.push({ ...loss, author: 'other-task' });
+    else attributed.push(loss);
   }
-  return marked;
+  return attributed;
 }
 
 /**

@@ -61,6 +61,11 @@ export function toLines(path: string, source: string | null): Line[] {
   });
 }
 
+/** Equal for the same line in the same block. */
+export function byPlace({ block, key }: Line): string {
+  return `${block}\0${key}`;
+}
+
 export function splitWords(text: string): string[] {
   return text.match(WORD) ?? [];
 }

@@ -82,9 +82,10 @@ export function hasLostWork({ violations }: work.AttemptRecord): boolean {
 }
 
 /** An agent may replace the work of any task, but may drop only its own. A person decides about a person's lines. */
-function asAccounted({ hunk, lines, answer, isByPerson }: work.LostWork): AccountedHunk | undefined {
-  if (hunk === undefined || answer === undefined || isByPerson) return undefined;
-  return 'dropped' in answer && hunk.side === 'other' ? undefined : { path: hunk.path, side: hunk.side, lines, ...answer };
+function asAccounted({ hunk, lines, answer, author }: work.LostWork): AccountedHunk | undefined {
+  if (hunk === undefined || answer === undefined || author === 'person') return undefined;
+  const isOwn = hunk.side === 'own' && author === undefined;
+  return 'dropped' in answer && !isOwn ? undefined : { path: hunk.path, side: hunk.side, lines, ...answer };
 }
 
 function lossReasons(lost: readonly work.LostWork[], explanation: string): work.ReviewReason[] {
