@@ -154,7 +154,8 @@ function resolveCarefully(language, seed) {
   }));
 
   const quote = ({ hunk, lines }) => {
-    const asked = sides[hunk.side].filter(({ text }) => lines.includes(`+${text}`));
+    const quotedIn = (version, sign) => version.filter(({ text }) => lines.includes(sign + text));
+    const asked = [...quotedIn(sides[hunk.side], '+'), ...quotedIn(sides.base, '-')];
     return result.filter(({ id }) => asked.some((line) => line.id === id)).map(({ text }) => `\`${text.trim()}\``);
   };
   return judge(language, { ...sides, result }, (lost) =>
