@@ -84,7 +84,7 @@ it('turns a repository with only a specification into a working project', { time
   writeFileSync(join(top, 'mine.test.js'), "import test from 'node:test';\ntest('mine', () => import('./missing.js'));\n");
   git(top, 'add', 'mine.test.js');
   git(top, 'commit', '-qm', 'Add a test that the project fails');
-  expect((await runInProcess(top, ['land'])).stdout).toContain('fail the checks');
+  expect((await runInProcess(top, ['land', '--no-resolve'])).stdout).toContain('fail the checks');
   git(top, 'reset', '-q', '--hard', 'HEAD~');
   expect((await succeeds('land')).verdicts).toMatchObject(checked.verdicts);
   expect(execFileSync(process.execPath, ['add.js', '2', ' ', '3'], { cwd: top, encoding: 'utf8' })).toBe('5\n');

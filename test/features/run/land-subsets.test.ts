@@ -80,7 +80,7 @@ describe("skein land for a subset of a run's tasks, without an agent,", TIMEOUT,
     const { top, run, typed } = overlapping(`${kind}-check`);
     await run({ a: entry('DEBUG'), b: entry('b') });
     commit(top, files);
-    expect(await typed('land', 'a')).toMatchObject({ code: 1, what: expect.stringContaining('fail the checks') });
+    expect(await typed('land', 'a', '--no-resolve')).toMatchObject({ code: 1, what: expect.stringContaining('fail the checks') });
     expect(await typed('land', 'b')).toMatchObject({ code: 0 });
   });
 
