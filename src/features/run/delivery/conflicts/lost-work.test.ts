@@ -26,6 +26,8 @@ describe('a resolution raises no question', () => {
     ['a narrower indentation', { 'a.py': [IN_LOOP, IN_LOOP.replaceAll('    ', '  '), rounded(IN_LOOP), rounded(IN_LOOP)] }],
     ['the layout of a list', { 'a.yml': [STEPS, STEPS.replace('  - run', '    - run'), `${STEPS}b: 1\n`, `${STEPS}b: 1\n`] }],
     ['two edits of one line', { a: ['t = c\n', 't = max(0, c)\n', 't = round(c)\n', 't = max(0, round(c))\n'] }],
+    ['two long edits of a short line', { a: ['f(c)\n', 'f(a, b, d, c)\n', 'f(c, x, y, z)\n', 'f(a, b, d, c, x, y, z)\n'] }],
+    ['a renumbered file', { '02_a.sql': [null, null, 'add a\n', null], '03_a.sql': [null, null, null, 'add a\n'] }],
     ['merged import lists', { a: ['', "import { a } from 'x';\n", "import { b } from 'x';\n", "import { a, b } from 'x';\n"] }],
     [
       'an import added to a wrapped list',

@@ -40,8 +40,12 @@ export class SideDiff {
     const copy = inHunk.find(({ key }) => key === line.key);
     if (copy !== undefined) return copy;
 
-    const similarity = ({ words }: Line): number =>
-      (words.length - without(words, line.words).length) / Math.max(words.length, line.words.length);
+    const similarity = ({ words }: Line): number => {
+      const shared = words.length - without(words, line.words).length;
+      const share = shared / Math.max(words.length, line.words.length);
+      // A short line may gain or lose many words.
+      return shared === Math.min(words.length, line.words.length) ? Math.max(share, 0.5) : share;
+    };
     const [closest] = inHunk.filter((other) => similarity(other) >= 0.5).toSorted((a, b) => similarity(b) - similarity(a));
     return closest ?? byKey?.get(line.key);
   }
