@@ -74,6 +74,16 @@ echo '<decisions>[{"decision": "Keep '$name'"}]</decisions>'`;
   expect((await running.stop()).code).toBe(0);
 });
 
+test("the agent of a plan's step gets the whole plan", async ({ annotate }) => {
+  await annotate('a real run');
+  const shop = repository('## Step 1: Store (id: a)\n## Step 2: Redeem\n## Decisions\nUse cents.\n');
+  shop.write({ 'agent.sh': `cat "$(echo "$1" | grep -o '/.*whole-plan.txt')" > told.txt` });
+  await shop.run('git -c user.name=Dev -c user.email=dev@example.invalid commit -qam Agent');
+  const running = shop.start('exec skein watch --agent script > ../log');
+  await expect.poll(() => show(shop, 'skein/ticket-a:told.txt'), SLOWLY).toContain('Use cents.');
+  expect((await running.stop()).code).toBe(0);
+});
+
 test('a bad ticket is reported and holds up only its dependants, until it is corrected', async ({ annotate }) => {
   await annotate('three rounds of real runs');
   const table = (status: string) => `Chave,Resumo,Status,Needs,Cor

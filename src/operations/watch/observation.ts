@@ -16,6 +16,8 @@ import type { SettingsSource, TurnSettings } from './settings.ts';
 export interface TaskTicket extends Ticket, Pick<CodingRequest, 'attributes'> {
   /** Why it cannot be worked on as it is written. It is reported, starts no work, and keeps the work that it has. */
   readonly problem?: string;
+  /** The task file, if the ticket is one part of a plan. */
+  readonly plan?: string;
 }
 
 /** Where a comment was written, and where it is answered. */
@@ -75,6 +77,7 @@ export interface Observation {
   /** The task keys of the closed tickets that blocked it. Absent if there are none. */
   readonly needs?: readonly string[];
   readonly attributes?: NonNullable<TaskTicket['attributes']>;
+  readonly plan?: string;
   /** The remarks on the ticket and the pull request, oldest first. */
   readonly remarks: readonly Remark[];
   readonly withheld: readonly Withheld[];
@@ -155,6 +158,7 @@ export async function observe(sources: Sources, id: string, pullNumber: number |
     blockers: ticket?.blockers ?? [],
     ...(ticket?.closedBlockers === undefined ? {} : { needs: ticket.closedBlockers.map(taskKey) }),
     ...(ticket?.attributes === undefined ? {} : { attributes: ticket.attributes }),
+    ...(ticket?.plan === undefined ? {} : { plan: ticket.plan }),
     remarks: all.flatMap((comment, index) => {
       // A request for changes stays in force even if someone else edits it. Only its text is dropped.
       if (isWithheld(comment) && comment.review === 'changes-requested') return toRemarks({ ...comment, text: '' }, account, 0);

@@ -41,6 +41,14 @@ function watch(name: string, options: TaskFileOptions = {}) {
 const has = (text: string) => expect.stringContaining(text);
 const file = (id: string, more = '', title = `Task ${id}`) => `---\nid: ${id}\ntitle: ${title}\n${more}---\nThe text.\n`;
 
+it('a step of a plan has the whole plan, and keeps its text when another step is edited', async () => {
+  const plan = (text: string) => `## Step 1: A (id: a)\n${text}\n## Step 2: B (id: b)\nRedeem.\n## Decisions\nUse cents.`;
+  const { poll, read } = watch('t.md');
+  expect(await poll({ 't.md': plan('Store.') })).toEqual({ a: [], b: ['a'] });
+  await poll({ 't.md': plan('Keep.') });
+  expect(await read('b')).toMatchObject({ text: 'Redeem.', plan: plan('Keep.') });
+});
+
 describe('an invalid ticket in a task file blocks only its dependants', () => {
   it.each([
     [file('a', '', 'Checkout: wrong total'), 't/a.md:3: not valid YAML: a value contains a colon'],

@@ -33,7 +33,7 @@ export interface TaskFileOptions extends ReadingOptions {
 
 interface KnownTicket extends Pick<
   TaskTicket,
-  'id' | 'title' | 'text' | 'blockers' | 'closedBlockers' | 'attributes' | 'problem'
+  'id' | 'title' | 'text' | 'blockers' | 'closedBlockers' | 'attributes' | 'plan' | 'problem'
 > {
   /** Its file in a folder of tasks, and otherwise ''. */
   readonly file: string;
@@ -169,10 +169,10 @@ function reconcile(before: KnownTickets, { tasks, inactive, misread }: ListedTas
 }
 
 function taskContent(task: work.TaskSpec): Omit<KnownTicket, 'file' | 'misread'> {
-  const { id, title, text, needs, claims, checks, agent, allow, capabilities, directory, mends } = task;
+  const { id, title, text, needs, claims, checks, agent, allow, capabilities, directory, mends, plan } = task;
   const given = Object.entries({ claims, checks, agent, allow, capabilities, directory, mends });
   const attributes = Object.fromEntries(given.filter(([, value]) => value != null && value.length > 0));
-  return { id, title, text, blockers: needs, attributes };
+  return { id, title, text, blockers: needs, attributes, ...(plan === undefined ? {} : { plan }) };
 }
 
 async function readStored(file: string): Promise<KnownTickets | null> {

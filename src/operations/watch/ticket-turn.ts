@@ -177,6 +177,7 @@ export class TicketTurn {
         ? { reply: action.reply, files: [] }
         : await reportFailures(this.#service, this.#ctx, observation, failed);
     const { seen, budgetUsd, images = [], feedbackRounds, pull, startsOver } = this.#state;
+    const plan = observation.plan === undefined ? [] : [{ name: 'whole-plan', text: observation.plan }];
     const sent = await this.#send({
       ...(observation.attributes && { attributes: observation.attributes }),
       ...(observation.needs && { needs: observation.needs }),
@@ -192,7 +193,7 @@ export class TicketTurn {
       ...(pull && { pullRequest: pull.number }),
       ...(startsOver && { startsOver }),
       isSupervised: true,
-      attachments: [...files, ...images],
+      attachments: [...files, ...plan, ...images],
     });
     const kind = { isUpdate: update === true, isSync: action.isSync === true, ...(seen && { base: seen.base }) };
     const askedAt = reply === undefined ? {} : { askedAt: remarks.at(-1)?.at ?? this.#ctx.now };

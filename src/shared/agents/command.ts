@@ -42,6 +42,12 @@ export function taskText(task: work.TaskSpec): string {
   return text === '' || text === task.title ? task.title : `${task.title}\n\n${text}`;
 }
 
+/** Returns the paragraph with the plan that the task is part of, or ''. */
+export function planText({ id, plan }: work.TaskSpec): string {
+  if (plan === undefined) return '';
+  return `Task ${id} is one part of the plan below. The plan's decisions and limits apply to it. Its other parts are not this task.\n\n<plan>\n${plan}\n</plan>`;
+}
+
 export function filesText(task: work.TaskSpec): string {
   return task.claims.join('\n');
 }

@@ -25,6 +25,7 @@ import {
   failureText,
   filesText,
   fitsArgument,
+  planText,
   promptText,
   RESUME_NOTE,
   taskText,
@@ -86,7 +87,7 @@ export async function prepareLaunch(
   );
   const values = spillLongValues(fullValues);
   const taskFile = join(scratch, 'task.json');
-  const { id, title, text, claims, checks, goal, input, directory, startedIn } = task;
+  const { id, title, text, plan, claims, checks, goal, input, directory, startedIn } = task;
   const probeOutputDirectory = dependencies.shared?.(payload.run) ?? null;
   writeFileSync(
     taskFile,
@@ -95,6 +96,7 @@ export async function prepareLaunch(
         id,
         title,
         text,
+        plan,
         claims,
         checks,
         goal,
@@ -259,12 +261,12 @@ function commandValues(
   const withContext = (text: string, ...context: string[]): string =>
     (rolePrompt === null ? [text, ...context] : [...context, text]).filter((part) => part !== '').join('\n\n') + conversationText;
   return {
-    task: withContext(rolePrompt ?? taskText(task), attachments),
+    task: withContext(rolePrompt ?? taskText(task), planText(task), attachments),
     files: payload.role === 'reproduction' ? '' : filesText({ ...task, claims: claimsFromStart(payload) }),
     failure,
     workspace: payload.workspace,
     session: payload.session ?? '',
-    prompt: withContext(rolePrompt ?? instructions(), pictures, memories, attachments),
+    prompt: withContext(rolePrompt ?? instructions(), planText(task), pictures, memories, attachments),
     scratch,
     usd: budget === null ? '' : (Math.floor(budget / 1e4) / 100).toFixed(2),
   };

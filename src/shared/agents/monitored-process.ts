@@ -79,7 +79,7 @@ async function monitor(
   refreshLock: RefreshLock | null,
 ): Promise<AgentProcessOutcome> {
   const { task, failures, conversation, dependencies: needed, earlier } = payload;
-  const given = JSON.stringify([task.title, task.text, failures, conversation, needed, earlier]);
+  const given = JSON.stringify([task.title, task.text, task.plan, failures, conversation, needed, earlier]);
   const pricing = agentPricing(payload.agent, env);
   const reader = usageReader(payload.agent.usage, { session, pricing, given });
   const journalReader = presetForAgent(payload.agent)?.output.journalReader ?? null;

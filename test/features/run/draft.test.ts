@@ -53,6 +53,25 @@ it("returns a draft's errors to the agent and writes only the corrected, runnabl
   expect(JSON.parse(run.stdout).landed).toBe(2);
 });
 
+it.each(['PLAN.md', 'tasks.md'])('drafts tasks from the prose plan %s with the command that its refusal offers', async (name) => {
+  const { top } = project('cp valid.txt "$1"', { [name]: '# Cards\n## Vision\nSell cards.\n## Future Ideas\nSell more.\n' });
+  const refused = await runInProcess(top, ['run', name, '--agent', 'drafter']);
+  expect(refused.code).toBe(4);
+  const [, offered] = /skein (plan --from .*?) <agent>/.exec(refused.stdout + refused.stderr)!;
+  const drafted = await runInProcess(top, [...offered!.split(' '), 'drafter']);
+  expect(JSON.parse(drafted.stdout)).toMatchObject({ ok: true, tasks: [{ id: 'a' }, { id: 'b' }] });
+});
+
+it("runs a plan's steps in order, and gives the whole plan to each agent but to no commit", async () => {
+  const plan = '# Cards\n## Decisions\nUse cents.\n## Step 1: Store\nAdd it.\n## Step 2: Redeem\nUse it.\n';
+  const { top } = project('n=$(ls told-* | wc -l); printf %s "$SKEIN_PROMPT" > told-$((n))', { 'PLAN.md': plan });
+  const run = await runInProcess(top, ['run', 'PLAN.md', '--agent', 'drafter']);
+  expect(JSON.parse(run.stdout).landed).toBe(2);
+  expect(git(top, 'show', 'skein/1:told-0')).toContain(plan);
+  expect(git(top, 'show', 'skein/1:told-1')).toContain('Task step-2-redeem is one part of the plan');
+  expect(git(top, 'log', 'skein/1')).not.toContain('Use cents');
+});
+
 it('turns a repository with only a specification into a working project', { timeout: 600_000 }, async () => {
   const top = repository('new-project', { 'SPEC.md': 'A command that adds its arguments. A blank one is 0.\n' });
   git(top, 'config', 'user.name', 'Dev');

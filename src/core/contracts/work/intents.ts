@@ -155,8 +155,8 @@ export type Review = Static<typeof Review>;
 /** A person's decision about a held change. On a run that has ended it lands the change and starts no agent. */
 export const ReviewIntent: Contract<Review> = builtInContract('work.intent.review.v1', Review, { minor: 1 });
 
-const { title, text, needs, claims, capabilities } = TaskSpec.properties;
-const added = { task: Name, title, text, needs, claims, capabilities };
+const { title, text, needs, claims, capabilities, plan } = TaskSpec.properties;
+const added = { task: Name, title, text, needs, claims, capabilities, plan };
 /** The most tasks that one request can add. */
 export const ADDED_AT_ONCE_MAX = 250;
 /** The first task is given in the top-level fields, and any further tasks in `more`. Either all of them are added, or none. */
@@ -171,7 +171,7 @@ const AddTask = Type.Object(
 );
 export type AddTask = Static<typeof AddTask>;
 /** A person adds a task to a live run. It cannot name an agent, a check or a limit. */
-export const AddTaskIntent: Contract<AddTask> = builtInContract('work.intent.add-task.v1', AddTask, { minor: 1 });
+export const AddTaskIntent: Contract<AddTask> = builtInContract('work.intent.add-task.v1', AddTask, { minor: 2 });
 
 const CancelTask = Type.Object({ run: Name, task: Name, by: Name }, closed);
 export type CancelTask = Static<typeof CancelTask>;

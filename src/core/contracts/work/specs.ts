@@ -85,6 +85,8 @@ export const TaskSpec = Type.Object(
     hasReply: Type.Optional(Type.Boolean()),
     /** Why an earlier run's attempt at it was rejected. Only its agent is told. */
     earlierFailure: Type.Optional(Text),
+    /** The document that it is one part of. Only agents get it, as background. */
+    plan: Type.Optional(Text),
     /** The committed work together with which its change is judged. */
     continues: Type.Optional(Type.Unsafe<EarlierWork>({ type: 'object' })),
   },

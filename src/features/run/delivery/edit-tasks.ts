@@ -221,10 +221,11 @@ function withFreeIds(
 function toAddTaskRequest(
   run: string,
   by: string,
-  { id, title, text, needs, claims, capabilities }: work.TaskSpec,
+  { id, title, text, needs, claims, capabilities, plan }: work.TaskSpec,
 ): work.AddTask {
   const content = { title: wellFormed(title), text: wellFormed(text), needs, claims: claims.map(wellFormed) };
-  return { run, task: id, by, ...content, ...(capabilities === undefined ? {} : { capabilities }) };
+  const planField = plan === undefined ? {} : { plan: wellFormed(plan) };
+  return { run, task: id, by, ...content, ...(capabilities === undefined ? {} : { capabilities }), ...planField };
 }
 
 function matchesRequest(request: work.AddTask, record: work.TaskRecord | undefined): boolean {

@@ -1,4 +1,5 @@
 /** Reads a task file or folder for a service, which needs a result for each task and cannot refuse the whole list. */
+import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import type { ReadOptions, TaskOrigin } from './core/draft.ts';
 import type { ListedTask, TaskListing } from './core/listing.ts';
 import type { TaskProblem } from './core/task-file.ts';
@@ -29,7 +30,9 @@ export async function listTasks(
   doneIds: readonly string[],
   options: ReadingOptions,
 ): Promise<ListedTasks> {
-  const format = (problem: TaskProblem): string => formatProblem(problem, shown);
+  const format = (problem: TaskProblem): string =>
+    formatProblem(problem, shown) +
+    (problem.isProse ? `, or have an agent draft them: skein plan --from ${shellWord(shown)}` : '');
   const origins = new Map<string, TaskOrigin>();
   const onOrigin = origins.set.bind(origins);
   const read = await parseSource(path, shown, doneIds, { ...options, hasStableIds: true, isPerTask: true, onOrigin });

@@ -103,7 +103,7 @@ describe('CSV', () => {
 Fix it,K-1,101,To Do,To Do,"Steps:
 - [ ] reproduce
 - [ ] ship",,,K-5,
-Story,K-2,102,QA,In Progress,,K-1,K-4,,
+Story,K-2,102,In Progress,In Progress,,K-1,K-4,,
 Part,K-3,103,To Do,To Do,,,,,102
 Old,K-4,104,Live,Done,,,,,
 Last,K-5,105,To Do,To Do,,,,,`;
@@ -112,6 +112,30 @@ Last,K-5,105,To Do,To Do,,,,,`;
     expect(tasks[0]!.text).toBe('Steps:\n- [ ] reproduce\n- [ ] ship');
     expect(notes).toContain('line 5: has sub-tasks, which run in its place');
   });
+
+  it('leaves out and names the tickets of unknown status, with their sub-tasks and dependants', async () => {
+    const csv = `Key,Summary,Status,Status Category,Blocked by,Parent
+K-1,Cart,Ready for QA,In Progress,,
+K-2,Prices,Ready for QA,,,
+K-3,Pay,To Do,,K-1,
+K-4,Shop,Deployed,,,
+K-5,Part,To Do,,,K-4
+K-6,Changelog,To Do,,,`;
+    const { needs, notes } = await read(csv, 'jira.csv');
+    expect(needs).toEqual({ 'K-6': [] });
+    expect(notes.join('\n')).toMatch(/`Ready for QA`, so left out: K-1, K-2; .*--read-status 'Ready for QA=open'/);
+    expect(notes.join('\n')).toContain('`Deployed`, so left out: K-5');
+    expect(notes.join('\n')).toContain('line 4: waits for `K-1`');
+  });
+
+  it.each(['Total,,8', ',**Total**,~8 hours', 'Grand total:,2,', 'Total (2 tasks),,=SUM(C2:C3)'])(
+    'has no task in the row %j',
+    async (row) => {
+      const { tasks, notes } = await read(`Key,Title,Hours\nK-1,Total,3\n,Total the cart,5\n${row}`, 'a.csv');
+      expect(tasks.map(({ title }) => title)).toEqual(['Total', 'Total the cart']);
+      expect(notes).toContain('line 4: a total is not a task; left out');
+    },
+  );
 
   it('from Linear does not have its story points read as durations, also when piped', async () => {
     const csv = 'ID,Title,Status,Estimate,Blocked by,Roadmaps\nE-1,a,Todo,3,\nE-2,b,Backlog,,"E-1, E-9"\nE-3,c,Canceled,,';

@@ -2,7 +2,7 @@
  * Reads the tasks of a run from its task file or folder, from the `-m` messages of the command line, and from the tasks passed
  * through the API. The parsers report each error as a `TaskProblem`, which has a line, a message (`what`) and a remedy (`todo`).
  */
-import { createReadStream } from 'node:fs';
+import { createReadStream, existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { isAbsolute, join, relative, resolve } from 'node:path';
 import { decodeText, EncodingError, NOT_UTF8, SAVE_AS_UTF8 } from '../../../core/kernel/decode-text.ts';
@@ -50,17 +50,7 @@ export async function readTasks(
     const read = await parseSource(isPiped ? null : path, shown, otherIds, options);
     if (!read.ok) return read;
     const parsed = read.value;
-    if (!parsed.ok) {
-      const details = parsed.problems.map((problem) => formatProblem(problem, shown));
-      const mayBeProse = !isPiped && /\.(?:md|markdown|txt|rst|adoc)$/i.test(path);
-      const draft = mayBeProse ? `. To draft tasks from a specification: skein plan --from ${shellWord(shown)}` : '';
-      return refuse({
-        kind: 'missing',
-        what: `${shown} cannot be used as a task file`,
-        details,
-        next: `correct ${shown}; nothing was started${draft}`,
-      });
-    }
+    if (!parsed.ok) return refuseFile(parsed.problems, shown, request.cwd, isPiped);
     list.push(...parsed.tasks);
     notes.push(...parsed.notes);
   }
@@ -117,6 +107,21 @@ export async function readTasks(
   }
 
   return { ok: true, value: { list, notes } };
+}
+
+function refuseFile(problems: readonly TaskProblem[], shown: string, cwd: string, isPiped: boolean): Outcome<never> {
+  const details = problems.map((problem) => formatProblem(problem, shown));
+  // A draft replaces no file, and `tasks.md` may be the refused file itself.
+  const out = existsSync(join(cwd, 'tasks.md')) ? ' --out drafted-tasks.md' : '';
+  const draft = `skein plan --from ${isPiped ? '-' : shellWord(shown)}${out} --agent <agent>`;
+  if (problems.some(({ isProse }) => isProse)) {
+    const next = `have an agent draft the tasks: ${draft}`;
+    return refuse({ kind: 'missing', what: `the tasks of ${shown} are not clear, so nothing was started`, details, next });
+  }
+
+  const offer = /\.(?:md|markdown|txt|rst|adoc)$/i.test(shown) ? `. To draft tasks from a specification: ${draft}` : '';
+  const next = `correct ${shown}; nothing was started${offer}`;
+  return refuse({ kind: 'missing', what: `${shown} cannot be used as a task file`, details, next });
 }
 
 /** Reads and parses a task file or folder, or standard input if `path` is null. `shown` is its name in messages. */

@@ -49,7 +49,7 @@ describe('the status of a user story in a task file', () => {
 
   it('is reported if it is unknown or postpones the story, unless the `statuses` option maps it', () => {
     expect(read(story('## Status\nNot done'))).toMatchObject({
-      titles: [expect.anything()],
+      titles: [],
       notes: expect.stringContaining('unknown status `Not done`'),
     });
     expect(read(story('## Status\nDraft'))).toMatchObject({ titles: [], notes: expect.stringContaining('status `Draft`') });
@@ -60,11 +60,16 @@ describe('the status of a user story in a task file', () => {
     expect(read('## Task 1: A\nStatus: In review\n- [x] a\n## Task 2: B (needs: 1)\n- [ ] b').titles).toEqual([]);
   });
 
-  it('only causes a note in a plan, where "complete" may refer to the planning', () => {
-    expect(read('# Plan\n**Status:** Complete\n\n- [ ] a\n- [ ] b')).toMatchObject({
-      titles: ['a', 'b'],
-      notes: expect.stringContaining('status `Complete`'),
-    });
+  it('applies to all tasks of a plan, unless it may describe only the writing', () => {
+    const plan = (status: string) => `# Plan\n**Status:** ${status}\n\n- [ ] a\n- [ ] b`;
+    expect(read(plan('Complete'))).toMatchObject({ titles: [], notes: expect.stringContaining("--read-status 'Complete=open'") });
+    expect(read(plan('Complete'), { statuses: { Complete: 'open' } }).titles).toEqual(['a', 'b']);
+    expect(read(plan('Draft')).titles).toEqual(['a', 'b']);
+    expect(read(plan('Agreed')).titles).toEqual(['a', 'b']);
+  });
+
+  it('of one section does not apply to the others', () => {
+    expect(read('# Plan\n## Phase 1\nStatus: Done\n- [x] a\n## Phase 2\n- [ ] b').titles).toEqual(['b']);
   });
 });
 

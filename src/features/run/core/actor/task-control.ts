@@ -37,10 +37,15 @@ export class TaskControl {
     if (run === null || addedTaskCapacity(records) < all.length || whyNotAdded(run, records, all) !== null) return;
 
     const directoryField = run.spec.directory === undefined ? {} : { directory: run.spec.directory };
-    for (const { task: id, title, text, needs, claims, capabilities } of all) {
+    for (const { task: id, title, text, needs, claims, capabilities, plan } of all) {
       const spec = { id, title, text, needs, claims, checks: [], agent: null, estimate: 0, given: true, ...work.WITHOUT_GOAL };
       const added = this.#state.addTasks([
-        { ...spec, ...(capabilities === undefined ? {} : { capabilities }), ...directoryField },
+        {
+          ...spec,
+          ...(capabilities === undefined ? {} : { capabilities }),
+          ...(plan === undefined ? {} : { plan }),
+          ...directoryField,
+        },
       ]);
       this.#state.putTask({ ...this.#state.task(id), addedBy: by });
       this.#state.includeInSession(this.#state.task(id));

@@ -7,111 +7,63 @@ import type { Diagnostics } from './draft.ts';
 import { hasAttributes } from './entry.ts';
 import { parseMarkers } from './markers.ts';
 import type { Placed } from './numbering.ts';
-import type { Block, Outline } from './outline.ts';
-import { phaseIn } from './phases.ts';
+import type { Outline } from './outline.ts';
+import { type Phase, phaseIn } from './phases.ts';
 
 const TITLE_CHARS_MAX = 300;
 /** Matches what stands between a name and its description. */
 const SEPARATOR = /[:：(（–—]|\s-+\s|\.\s|\*\*|__/g;
 
-interface Section {
-  readonly line: number;
-  /** The last line before the next heading of the same or a higher level. */
-  end: number;
-  readonly level: number;
-  readonly name: string;
-  /** For the heading of a phase, its label, such as `phase 2`. */
-  readonly phase: string | null;
-  /** The nearest enclosing phase, which may be this section. */
-  enclosingPhase: Section | null;
-  tasks: number;
-}
-
-interface Repeat {
-  readonly task: Placed;
-  readonly section: Section;
-  /** False if the checkbox adds a description, or has only the label of a phase. */
-  readonly isExact: boolean;
-}
-
 /** Returns the tasks without those that repeat a heading, and reports each of them. */
-export function withoutContents(placed: Placed[], outline: Outline, diagnostics: Diagnostics): Placed[] {
-  const sections = readSections(outline.blocks, placed);
-  const byLine = new Map(sections.map((section) => [section.line, section]));
-  const byName = groupBy(sections, ({ name }) => name);
-  const byPhase = groupBy(sections, ({ phase }) => phase);
+export function withoutContents(
+  placed: Placed[],
+  { lines }: Outline,
+  phases: ReadonlyMap<number, Phase>,
+  diagnostics: Diagnostics,
+): Placed[] {
+  const enclosing = placed.flatMap(({ headings }) => headings);
+  const tasksBelow = groupBy(enclosing, (heading) => heading);
+  const byName = groupBy(tasksBelow.keys(), ({ title }) => toName(parseMarkers(title).title));
+  const byPhase = groupBy(tasksBelow.keys(), ({ title }) => phaseLabel(parseMarkers(title).title));
   const parents = new Set(placed.map(({ draft }) => draft.parent));
   const boxes = placed.filter(({ draft, isHeading }) => !isHeading && draft.parent === null && !parents.has(draft));
 
-  const repeats = boxes.flatMap((task): Repeat | [] => {
+  const repeats = boxes.flatMap((task) => {
     const title = String(task.draft.fields.title);
     const names = leadingNames(title);
-    const phase = phaseIn(title, true) === null ? null : phaseLabel(title);
-    const ownPhase = byLine.get(task.section)?.enclosingPhase ?? null;
-    const fits = (section: Section): boolean =>
-      contains(section, task.draft.line)
-        ? section.phase !== null && section.name === names[0] && section.tasks > 1
-        : ownPhase === null || contains(ownPhase, section.line);
-    for (const candidates of [...names.map((name) => byName.get(name)), phase === null ? [] : byPhase.get(phase)]) {
-      const section = candidates?.find(fits);
-      if (section !== undefined) return { task, section, isExact: section.name === names[0] };
-    }
-    return [];
+    const ownPhase = task.headings.findLast((heading) => phaseIn(heading.title) !== null);
+    const samePhase = phaseIn(title, true) === null ? [] : byPhase.get(phaseLabel(title));
+    const exact = byName.get(names[0]!) ?? [];
+    const heading = [...names.map((name) => byName.get(name)), samePhase].flat().find((other) => {
+      if (other === undefined) return false;
+      if (task.headings.includes(other)) return other === ownPhase && exact.includes(other) && tasksBelow.get(other)!.length > 1;
+      // "Tests" in one phase is not the section "Tests" of another.
+      return ownPhase === undefined || String(phases.get(other.line)) === String(phases.get(ownPhase.line));
+    });
+    return heading === undefined || names[0] === '' ? [] : { task, heading, isExact: exact.includes(heading) };
   });
 
-  const lists = groupBy(boxes, ({ section }) => section);
-  const repeatsByList = groupBy(repeats, ({ task }) => task.section);
-  const repeatsBySection = groupBy(repeats, ({ section }) => section);
-  // `Docs: fix the typo` beside a section "Docs" is a task of its own, unless its whole list names one section after another.
-  const isContents = ({ task, section, isExact }: Repeat): boolean => {
-    if (isExact) return true;
-    if (repeatsBySection.get(section)!.length > 1) return false;
-    const listed = repeatsByList.get(task.section)!.length;
-    return section.phase !== null || (listed > 1 && listed === lists.get(task.section)!.length);
-  };
-
+  const lists = groupBy(boxes, ({ headings }) => headings.at(-1));
+  const repeatsByList = groupBy(repeats, ({ task }) => task.headings.at(-1));
+  const repeatsByHeading = groupBy(repeats, ({ heading }) => heading);
   const left = new Set<Placed>();
-  for (const repeat of repeats) {
-    const { draft } = repeat.task;
-    if (draft.state !== 'open' || repeat.section.tasks === 0 || !isContents(repeat)) continue;
-    const what = `the checkbox repeats the heading in line ${repeat.section.line}, which has tasks of its own`;
-    const text = outline.lines[draft.line - 1]!;
-    if (!hasAttributes(text)) {
-      diagnostics.note(draft.line, `${what}; left out`);
-      left.add(repeat.task);
-    } else if (draft.fields.needs === undefined) {
-      diagnostics.taskProblem(draft, what, 'remove the checkbox, reword it, or make it wait for those tasks with `after:`');
+  for (const { task, heading, isExact } of repeats) {
+    // `Docs: fix the typo` beside a section "Docs" is a task of its own, unless its whole list names one section after another.
+    const listed = repeatsByList.get(task.headings.at(-1))!.length;
+    const mayDescribe = phaseIn(heading.title) !== null || (listed > 1 && listed === lists.get(task.headings.at(-1))!.length);
+    const isContents = isExact || (mayDescribe && repeatsByHeading.get(heading)!.length === 1);
+    if (task.draft.state !== 'open' || !isContents) continue;
+
+    const what = `the checkbox repeats the heading in line ${heading.line}, which has tasks of its own`;
+    if (!hasAttributes(lines[task.draft.line - 1]!)) {
+      diagnostics.note(task.draft.line, `${what}; left out`);
+      left.add(task);
+    } else if (task.draft.fields.needs === undefined) {
+      diagnostics.taskProblem(task.draft, what, 'remove the checkbox, reword it, or make it wait for those tasks with `after:`');
     }
   }
   return placed.filter((task) => !left.has(task));
 }
-
-function readSections(blocks: readonly Block[], placed: readonly Placed[]): Section[] {
-  const sections: Section[] = [];
-  const open: Section[] = [];
-  const taskLines = placed.map(({ draft }) => draft.line).toSorted((a, b) => b - a);
-  for (const { kind, line, end, level, title: text } of blocks) {
-    if (kind === 'heading') {
-      while ((open.at(-1)?.level ?? 0) >= level) open.pop();
-      const { title } = parseMarkers(text);
-      const phase = phaseIn(title) === null ? null : phaseLabel(title);
-      const section: Section = { line, end, level, name: toName(title), phase, enclosingPhase: null, tasks: 0 };
-      section.enclosingPhase = phase === null ? (open.at(-1)?.enclosingPhase ?? null) : section;
-      sections.push(section);
-      open.push(section);
-    }
-
-    let tasks = 0;
-    for (; (taskLines.at(-1) ?? Infinity) <= end; tasks++) taskLines.pop();
-    for (const section of open) {
-      section.end = end;
-      section.tasks += tasks;
-    }
-  }
-  return sections.filter(({ name }) => name !== '');
-}
-
-const contains = ({ line, end }: Section, at: number): boolean => at >= line && at <= end;
 
 /** Returns the name of the whole title, and then those of its parts before each separator, longest first. */
 function leadingNames(title: string): string[] {
@@ -120,7 +72,7 @@ function leadingNames(title: string): string[] {
 }
 
 function phaseLabel(title: string): string {
-  return `${/\p{L}+/u.exec(title)![0].toLowerCase()} ${phaseIn(title)!.join('.')}`;
+  return `${/\p{L}+/u.exec(title)?.[0].toLowerCase()} ${phaseIn(title)?.join('.')}`;
 }
 
 /** Drops case, emphasis, punctuation and the targets of links. */

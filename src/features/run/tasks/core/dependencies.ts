@@ -7,6 +7,7 @@
  * - Its parent and its sub-tasks.
  * - The order of the list (`after`).
  */
+import { groupBy } from '../../../../core/kernel/collections.ts';
 import { buildDependencyDag } from '../../../../core/structures/index.ts';
 import { clip, type Diagnostics, type Draft, NEEDS_MAX, type Reference } from './draft.ts';
 import { titleSlug } from './ids.ts';
@@ -14,6 +15,7 @@ import { closest } from './spelling.ts';
 import { readListField } from './task-spec.ts';
 
 const SUGGESTIONS_MAX = 20; // each one compares a name with many ids
+const NAMED_MAX = 20; // tasks in one note
 
 /**
  * Returns the drafts that become tasks, in order, each with the ids that it depends on. `outside` has the ids of the run's other
@@ -71,6 +73,7 @@ export function resolveNeeds(
   const contradicts = hasOrder && findCycles(withOrder, ids).length > 0;
   if (contradicts) diagnostics.note(0, 'the stated dependencies contradict the order of the list, so only they are followed');
   const graph = contradicts ? needs : withOrder;
+  if (!diagnostics.isPerTask) leaveOutObstructed(graph, ids, diagnostics);
   leaveOutWaiting(graph, waiting, ids, diagnostics);
 
   for (const cycle of findCycles(graph, ids)) {
@@ -204,6 +207,22 @@ function createDraftLookup(drafts: readonly Draft[], ids: ReadonlyMap<Draft, str
     others ??= [index((draft) => [draft.fields.id, ...draft.aliases]), index((draft) => [draft.fields.title, titleSlug(draft)])];
     return others.find((names) => names.has(key))?.get(key) ?? undefined;
   };
+}
+
+/** Removes the tasks that have an obstacle, or whose parent has one, and names them. */
+function leaveOutObstructed(graph: Map<Draft, Draft[]>, ids: ReadonlyMap<Draft, string>, diagnostics: Diagnostics): void {
+  const findObstacle = (draft: Draft): Draft['obstacle'] =>
+    lineage(draft).find(({ obstacle }) => obstacle !== undefined)?.obstacle;
+  for (const [what, drafts] of groupBy(graph.keys(), (draft) => findObstacle(draft)?.what)) {
+    if (what === undefined) continue;
+    const shown = drafts.slice(0, NAMED_MAX).map((draft) => ids.get(draft));
+    const more = drafts.length > NAMED_MAX ? ` and ${drafts.length - NAMED_MAX} more` : '';
+    const note = `${what}, so left out: ${shown.join(', ')}${more}; ${findObstacle(drafts[0]!)!.todo}`;
+    for (const draft of drafts) {
+      diagnostics.note(draft.line, note);
+      graph.delete(draft);
+    }
+  }
 }
 
 /** Removes the tasks that depend, directly or indirectly, on something that this run will not do. */

@@ -56,8 +56,8 @@ export interface ReadOptions {
   /** Maps a team's own status names to known ones, such as `Signoff` to `done`. */
   readonly statuses?: Readonly<Record<string, string>> | undefined;
   /**
-   * For a service, where no person sees a plan first. A problem in one task then concerns only that task, and an unknown status
-   * or dependency is a problem instead of a note.
+   * For a service, where no person sees a plan first. A problem in one task then concerns only that task, and an unknown
+   * dependency is a problem instead of a note.
    */
   readonly isPerTask?: boolean | undefined;
   /** The working directory of tasks that name none, relative to the top of the repository. */
@@ -110,6 +110,10 @@ export interface Draft {
    * after them.
    */
   leadLength?: number;
+  /** The whole file, if the task is part of a plan. */
+  plan?: string;
+  /** Why an open task does not start. */
+  obstacle?: Pick<TaskProblem, 'what' | 'todo'>;
   /** With `isPerTask`, the problems of this task. */
   readonly problems: TaskProblem[];
   /** True if it only holds the place of an entry that could not be read or identified. */
@@ -132,6 +136,8 @@ export interface TaskProblem {
   readonly what: string;
   /** How to fix the problem. */
   readonly todo: string;
+  /** Set if the file may be correct, but is prose whose tasks are not clear. */
+  readonly isProse?: true;
 }
 
 /**

@@ -110,10 +110,7 @@ describe('a checklist', () => {
       'Part of: Plan > Parser\n\nUse no new package.',
       'Part of: Plan\n\nUse no new package.\n\nDocs:',
     ]);
-    expect(read(text).notes).toEqual([
-      'line 6: list items without a checkbox are not tasks',
-      'line 12: not part of any open task; left out',
-    ]);
+    expect(read(text).notes).toEqual(['lines 6, 12: in no task; agents get it only as background']);
   });
 
   it.each([

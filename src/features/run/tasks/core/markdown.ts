@@ -8,34 +8,33 @@
  * 4. The rows of a table.
  * 5. Other headings, list items or lines.
  *
- * A heading or line that is a task is first converted to a block of kind `item`, so that `ListReader` handles them all. An item
- * with a `level` above 0 was a heading, and one with level 0 is a list item or a line.
- *
- * The headings and prose above a task become its "context", which is added to its text. Anything that is not used is reported to
- * the user in a note.
+ * `task-forms.ts` converts a heading or line that is a task to a block of kind `item`, so that `ListReader` handles them all. The
+ * headings and prose above a task become its "context", which is added to its text. A file whose form is in doubt is refused.
  */
 import type { TaskReading } from '../../../../core/protocol/runs/task-readings.ts';
 import { mentionsAttribute, UNREAD_ATTRIBUTE } from './attributes.ts';
 import { withoutContents } from './contents.ts';
-import { type Diagnostics, type Draft, EXAMPLE, type ReadOptions, TASKS_MAX } from './draft.ts';
+import { ATTRIBUTES, type Diagnostics, type Draft, EXAMPLE, type ReadOptions, TASKS_MAX } from './draft.ts';
 import { hasAttributes, type Line, readEntry } from './entry.ts';
 import { addFileTask, isOneTask } from './front-matter.ts';
 import { parseMarkers, sectionKind } from './markers.ts';
-import { applyNumbering, isSubNumber, type Placed } from './numbering.ts';
+import { applyNumbering, isStep, isSubNumber, type Placed } from './numbering.ts';
 import { type Block, outdent, type Outline, parseMarkdownOutline } from './outline.ts';
 import { orderPhases, phasesByLine } from './phases.ts';
-import { areLinesTasks, headingTasks, lineTasks } from './plain-forms.ts';
 import { RecordReader } from './record-reader.ts';
 import { stateNamed } from './status.ts';
 import { applyDocumentStatus, applyStatus, sectionStatus } from './status-lines.ts';
 import { markdownTable, readTable } from './table.ts';
-import { isTaskHeading, taskSections, withoutCriteria } from './task-sections.ts';
+import { containsCheckbox, type Doubt, findTasks } from './task-forms.ts';
+import { isStory, isTaskHeading } from './task-sections.ts';
+import { givePlan, linesOutside, otherTextDoubt, type Span } from './whole-plan.ts';
 
 /**
  * The most characters of context per task. Introductory prose is repeated in every task below it, so the total is limited too.
  */
 const CONTEXT_MAX = 16_000;
 const CONTEXT_TOTAL_MAX = 4_000_000;
+const IN_NO_TASK = 'in no task; agents get it only as background';
 const LEADING_BOX = /^\s*(?:[-*+]|\d{1,9}[.)])\s+\[ \]/;
 const OPEN_BOX = /(?<!\w)[[［]\s\\?[\]］]|☐/;
 
@@ -46,14 +45,22 @@ interface Section {
 }
 
 /**
- * What stands above a task: the nearest `heading`, the titles of the enclosing headings and items (`path`), and the introductory
+ * What stands above a task: the enclosing `headings`, their titles and those of the enclosing items (`path`), and the introductory
  * `prose`. `isDone` means that the task is listed under something finished, such as a "Done" heading.
  */
 interface Surroundings {
-  readonly heading: Block | null;
+  readonly headings: readonly Block[];
   readonly path: readonly string[];
   readonly prose: readonly Block[];
   readonly isDone: boolean;
+}
+
+interface Reading {
+  readonly doubt: Doubt | undefined;
+  readonly drafts: Draft[];
+  readonly tasks: readonly Span[];
+  /** Whether the file has a part that no task's text has, or is a sequence of steps. */
+  readonly isPlan: boolean;
 }
 
 export function readMarkdown(text: string, isMarkdownFile: boolean, options: ReadOptions, diagnostics: Diagnostics): Draft[] {
@@ -62,77 +69,89 @@ export function readMarkdown(text: string, isMarkdownFile: boolean, options: Rea
   if (diagnostics.problems.length > 0) return [];
   const form = readAs.find((reading) => reading !== 'ordered' && reading !== 'unordered');
   const hasColumns = Object.keys(columns).length > 0;
+  const hasBoxes = outline.blocks.some(containsCheckbox);
   if (form === undefined && !hasColumns && isOneTask(outline)) {
     const reader = new RecordReader(diagnostics, options);
     addFileTask(outline, 0, reader, diagnostics);
-    const other = outline.blocks.some(containsCheckbox) ? 'checkboxes' : 'bullets or --read-as headings';
+    const other = hasBoxes ? 'checkboxes' : 'bullets or --read-as headings';
     diagnostics.note(0, `the front matter has a title, so the file is one task; to read a list from it, use --read-as ${other}`);
     return reader.finish();
   }
   if (outline.frontMatter !== '') diagnostics.note(1, 'front matter is not read', outline.frontMatter.split('\n').length + 1);
-  const setsOrder = !readAs.includes('ordered') && !readAs.includes('unordered');
-  let isChecklist = !hasColumns && form !== 'bullets' && form !== 'lines' && outline.blocks.some(containsCheckbox);
-  let blocks = isChecklist && form !== 'checkboxes' ? taskSections(outline, form === 'headings', diagnostics) : null;
-  if (blocks === null && form === 'headings') isChecklist = false;
-  const table = isChecklist || (form ?? 'checkboxes') !== 'checkboxes' ? null : markdownTable(outline, options, diagnostics);
-  if (table !== null) {
-    const rows = readTable(table, options, diagnostics);
-    const phases = phasesByLine(outline.blocks, outline.lines);
-    if (setsOrder) orderPhases(rows, ({ line }) => phases.get(line), diagnostics);
-    return rows;
-  }
-  if (hasColumns) {
+
+  const mayBeTable = (hasColumns || !hasBoxes) && (form ?? 'checkboxes') === 'checkboxes';
+  const table = mayBeTable ? tableReading(outline, options, diagnostics) : null;
+  if (hasColumns && table === null) {
     diagnostics.problem(0, '--column is given, but the file has no table with a title column', 'correct it or leave it out');
     return [];
   }
-  if (isChecklist && form === undefined) blocks ??= withoutCriteria(outline, diagnostics);
-  blocks ??= isChecklist ? [...outline.blocks] : plainTasks(outline, form, isMarkdownFile, diagnostics);
-  const listed = new ListReader(outline, isChecklist, options, diagnostics).read(blocks);
-  const placed = isChecklist ? withoutContents(listed, outline, diagnostics) : listed;
-  if (form === undefined) applyDocumentStatus(outline, placed, options, diagnostics);
+  const reading = table ?? listReading(outline, form, isMarkdownFile, options, diagnostics);
+  const { drafts, tasks, doubt } = reading;
+  if (reading.isPlan) givePlan(outline, tasks, drafts, diagnostics);
+
+  const isChosen = form !== undefined || hasColumns;
+  if (doubt !== undefined && !isChosen && drafts.some(({ state }) => state === 'open')) {
+    const forms = table !== null || hasBoxes ? 'checkboxes or headings' : 'headings, bullets or lines';
+    diagnostics.problems.unshift({ ...doubt, todo: `to choose the tasks yourself, use --read-as ${forms}`, isProse: true });
+  }
+  return drafts;
+}
+
+function tableReading(outline: Outline, options: ReadOptions, diagnostics: Diagnostics): Reading | null {
+  const table = markdownTable(outline, options);
+  if (table === null) return null;
+  const drafts = readTable(table.rows, options, diagnostics);
+  const phases = phasesByLine(outline.blocks, outline.lines);
+  if (!hasChosenOrder(options)) orderPhases(drafts, ({ line }) => phases.get(line), diagnostics);
+  const other = linesOutside(outline, [...table.blocks, ...outline.blocks.filter(({ kind }) => kind === 'heading')]);
+  for (const line of other) diagnostics.note(line, IN_NO_TASK);
+  return { drafts, tasks: table.blocks, doubt: otherTextDoubt(outline, table.blocks, 'checkbox'), isPlan: other.length > 0 };
+}
+
+function listReading(
+  outline: Outline,
+  form: TaskReading | undefined,
+  isMarkdownFile: boolean,
+  options: ReadOptions,
+  diagnostics: Diagnostics,
+): Reading {
+  const { blocks, isChecklist, mark, doubt } = findTasks(outline, form, isMarkdownFile, diagnostics);
+  const reader = new ListReader(outline, isChecklist, options, diagnostics);
+  const listed = reader.read(blocks);
+  const phases = phasesByLine(blocks, outline.lines);
+  const placed = isChecklist ? withoutContents(listed, outline, phases, diagnostics) : listed;
+  const found = placed.map(({ draft }) => draft);
+  if (form === undefined) applyDocumentStatus(outline, found, options, diagnostics);
   if (placed.length === 0 && diagnostics.problems.length === 0) {
     diagnostics.problem(1, 'the file has no task outside comments, code blocks and notes', EXAMPLE);
   }
-  return applyNumbering(placed, { isChecklist, phases: phasesByLine(blocks, outline.lines), setsOrder }, diagnostics);
+
+  const tasks = listed.map(({ draft, end }) => ({ line: draft.line, end }));
+  const headings = outline.blocks.filter(({ kind }) => kind === 'heading');
+  const other = linesOutside(outline, [...tasks, ...headings, ...reader.used]);
+  for (const line of other) diagnostics.note(line, IN_NO_TASK);
+
+  const hasProse = linesOutside(outline, [...tasks, ...headings]).length > 0;
+  const drafts = applyNumbering(placed, { isChecklist, phases, setsOrder: !hasChosenOrder(options), hasProse }, diagnostics);
+  const isPlan = other.length > 0 || drafts.some(({ after, fields }) => after.length > 0 || isStep(String(fields.title)));
+  // Attributes, Spec Kit numbers and stories leave no doubt, however much else the file has.
+  const isStated = drafts.some(({ fields }) => ATTRIBUTES.some((key) => key in fields) || isStory(String(fields.title)));
+  return { drafts, tasks, isPlan, doubt: isStated ? undefined : (doubt ?? otherTextDoubt(outline, tasks, mark)) };
 }
 
-/** Returns the blocks of a document without checkboxes, with each task converted to a list item. */
-function plainTasks(outline: Outline, form: TaskReading | undefined, isMarkdownFile: boolean, diagnostics: Diagnostics): Block[] {
-  const { blocks } = outline;
-  const headings = form === 'bullets' || form === 'lines' ? null : headingTasks(outline, form === 'headings', diagnostics);
-  if (headings !== null) return headings;
-  const hasList = blocks.some((block) => block.kind === 'item');
-  if (form === 'headings' || (form === 'bullets' && !hasList)) {
-    diagnostics.problem(0, `the file has no ${form} that could be tasks`, `leave out --read-as ${form}`);
-    return [];
-  }
-  const lines = form === 'lines' || !hasList ? 'yes' : form === undefined ? areLinesTasks(outline) : 'no';
-  if (lines === 'yes') return lineTasks(outline, isMarkdownFile, diagnostics);
-  if (form === undefined && blocks.some((block) => block.kind === 'heading' && block.level > 1)) {
-    diagnostics.note(
-      0,
-      'list items are read as tasks and headings as their sections; for the reverse, use --read-as headings, and for a specification, skein plan --from',
-    );
-  } else if (lines === 'perhaps') {
-    diagnostics.note(0, 'list items are read as tasks, and the other lines are not; for the reverse, use --read-as lines');
-  }
-  return [...blocks];
-}
-
-function containsCheckbox(block: Block): boolean {
-  return (
-    block.kind === 'item' && (/^[ xX]?$/.test(parseMarkers(block.title).box ?? '?') || block.children.some(containsCheckbox))
-  );
+function hasChosenOrder({ readAs = [] }: ReadOptions): boolean {
+  return readAs.includes('ordered') || readAs.includes('unordered');
 }
 
 /** Turns list items into drafts, and gives each the context of the headings and prose above it. */
 class ListReader {
+  /** The prose and the labels that are in the context of a task. */
+  readonly used = new Set<Span>();
   readonly #outline: Outline;
   readonly #isChecklist: boolean;
   readonly #options: ReadOptions;
   readonly #diagnostics: Diagnostics;
   readonly #placed: Placed[] = [];
-  /** The prose blocks that were considered as a task's context, with their text. */
   readonly #contextTexts = new Map<Block, string>();
   #contextMax = CONTEXT_MAX;
   #openTasks = 0;
@@ -151,7 +170,6 @@ class ListReader {
   read(blocks: readonly Block[]): Placed[] {
     this.#contextMax = Math.min(CONTEXT_MAX, CONTEXT_TOTAL_MAX / Math.max(1, blocks.length));
     const sections: Section[] = [{ heading: null, intro: [] }];
-    const unread: Block[] = [];
     let pending: Block[] = []; // prose since the last heading or task
     let lead: readonly Block[] = []; // prose that introduces the current list only
     let label: Block | undefined; // the latest prose block in this section
@@ -178,8 +196,7 @@ class ListReader {
       const isTask =
         block.kind === 'item' && (this.#isChecklist ? this.#containsBox(block) : kind !== 'prose' || block.level > 0);
       if (!isTask) {
-        if (block.kind === 'item' && this.#isChecklist) this.#noteMissingCheckbox(block);
-        else unread.push(block);
+        this.#noteIgnoredSyntax(block);
         if (block.kind !== 'item' || (pending.length > 0 && !hasTasks)) pending.push(block);
         continue;
       }
@@ -193,14 +210,11 @@ class ListReader {
       pending = [];
       hasTasks = true;
 
-      const path = sections.flatMap(({ heading }) =>
-        heading === null || heading.title === '' ? [] : heading.title.slice(0, 500),
-      );
+      const headings = sections.flatMap(({ heading }) => heading ?? []);
+      const path = headings.flatMap(({ title }) => title.slice(0, 500) || []);
       const prose = [...sections.flatMap(({ intro }) => intro.slice(0, 200)), ...lead.slice(-200)];
-      this.#readItem(block, { heading: section.heading, path, prose, isDone: kind === 'done' }, null);
+      this.#readItem(block, { headings, path, prose, isDone: kind === 'done' }, null);
     }
-
-    for (const block of unread) this.#noteUnread(block);
     return this.#placed;
   }
 
@@ -220,17 +234,15 @@ class ListReader {
       const isDone = above.isDone || (!this.#isChecklist && sectionKind(marks.title) === 'done');
       const inner = { ...above, path: [...above.path, marks.title.slice(0, 500)], prose: [...above.prose, ...prose], isDone };
       if (mentionsAttribute(marks.title)) this.#diagnostics.note(block.line, UNREAD_ATTRIBUTE);
-      for (const child of nested) {
-        if (!this.#isChecklist || this.#containsBox(child)) this.#readItem(child, inner, parent);
-        else this.#noteMissingCheckbox(child);
-      }
-      for (const one of prose) this.#noteUnread(one);
+      this.used.add({ line: block.line, end: block.line });
+      for (const child of nested) if (!this.#isChecklist || this.#containsBox(child)) this.#readItem(child, inner, parent);
+      for (const text of prose) this.#noteIgnoredSyntax(text);
       return;
     }
 
     const state = above.isDone && marks.box === null ? 'done' : marks.state;
     if (marks.title === '' && state === 'open') {
-      if (marks.box === null || this.#diagnostics.isPerTask) return this.#noteUnread(block);
+      if (marks.box === null || this.#diagnostics.isPerTask) return;
       return this.#diagnostics.problem(block.line, 'a task without a title', 'describe the task after the checkbox');
     }
     if (marks.state === 'done' && marks.box === null) this.#diagnostics.note(block.line, 'marked as done; left out');
@@ -252,7 +264,7 @@ class ListReader {
     if (this.#isChecklist && block.level === 0) this.#noteStrayBoxes(head, body);
     const status = block.level > 0 ? sectionStatus(this.#outline, block) : null;
     const named = stateNamed(status?.name ?? '', this.#options.statuses);
-    const form = block.level === 0 ? 'item' : this.#isChecklist ? 'section' : 'text';
+    const form = block.level === 0 ? 'item' : this.#isChecklist || isStep(marks.title) ? 'section' : 'text';
     const draft = readEntry(head, body, named === 'done' ? named : state, this.#diagnostics, form);
 
     // A task in review is not done, even if all its steps are ticked.
@@ -273,7 +285,8 @@ class ListReader {
 
     this.#placed.push({
       draft,
-      section: above.heading?.line ?? 0,
+      end: block.end,
+      headings: above.headings,
       isNumbered: block.number !== null,
       isHeading: block.level > 0,
     });
@@ -325,14 +338,9 @@ class ListReader {
     for (const block of prose) {
       if (block.end - block.line > this.#contextMax) continue;
       const text = this.#contextTexts.get(block) ?? outdent(this.#outline.lines.slice(block.line - 1, block.end));
-      if (context.length + text.length > this.#contextMax) {
-        if (!this.#contextTexts.has(block)) {
-          this.#diagnostics.note(block.line, 'too long to repeat in every task; left out', block.end);
-        }
-        this.#contextTexts.set(block, text);
-        continue;
-      }
       this.#contextTexts.set(block, text);
+      if (context.length + text.length > this.#contextMax) continue;
+      this.used.add(block);
       context += context === '' ? text : `${block.kind === 'item' ? '\n' : '\n\n'}${text}`;
     }
     return context;
@@ -357,18 +365,8 @@ class ListReader {
     }
   }
 
-  #noteMissingCheckbox(block: Block): void {
-    this.#diagnostics.note(block.line, 'list items without a checkbox are not tasks', block.end);
-  }
-
-  /**
-   * Reports a block that is not a task as left out. If the block became the context of a task, this only warns that checkboxes
-   * and attributes in it have no effect.
-   */
-  #noteUnread(block: Block): void {
-    if (!this.#contextTexts.has(block)) {
-      return this.#diagnostics.note(block.line, 'not part of any open task; left out', block.end);
-    }
+  /** Warns about checkboxes and attributes in a block that is not a task. */
+  #noteIgnoredSyntax(block: Block): void {
     for (let line = block.line; line <= block.end; line++) {
       const text = this.#lineAt(line);
       if (/\[ \]/.test(block.kind === 'code' ? text : text.replace(/`[^`]*`/g, ''))) {

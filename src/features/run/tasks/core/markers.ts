@@ -39,7 +39,7 @@ export function sectionKind(title: string): 'tasks' | 'done' | 'prose' | null {
     return 'tasks';
   }
   if (/^(?:done|completed?|finished|closed|shipped)(?: tasks)?$/.test(name)) return 'done';
-  return /^(?:notes?|overview|background|context|summary|introduction|goals?|non goals|out of scope|references|links|rules|constraints|conventions|open questions|risks)$/.test(
+  return /^(?:notes?|overview|background|context|summary|introduction|goals?|non goals|out of scope|references|links|rules|constraints|conventions|open questions|risks|verification)$/.test(
     name,
   )
     ? 'prose'

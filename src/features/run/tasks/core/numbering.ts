@@ -1,20 +1,24 @@
 /**
- * Derives the order of a Markdown list's tasks from their numbers, in the formats of two planning tools:
+ * Derives the order of a Markdown list's tasks from their numbers:
  *
  * - Spec Kit: `T001 [P] ...`. Tasks run in the order written, and `[P]` marks those that may run in parallel.
  * - Kiro: `2.1 ...`. Tasks run one after another.
+ * - Numbered steps, such as `Step 2`. They run one after another too.
  *
  * A "draft" is a task as it was read from the list. Its `after` lists the tasks that it waits for, and `given: false` marks it as
  * optional.
  */
 import type { Diagnostics, Draft } from './draft.ts';
+import type { Block } from './outline.ts';
 import { orderInSequence, orderPhases, type Phase } from './phases.ts';
 
 /** A draft with its place in a Markdown document. */
 export interface Placed {
   readonly draft: Draft;
-  /** The line of the heading above it. */
-  readonly section: number;
+  /** Its last line. */
+  readonly end: number;
+  /** The enclosing headings, outermost first. */
+  readonly headings: readonly Block[];
   /** Whether it is an item of a numbered list. */
   readonly isNumbered: boolean;
   readonly isHeading: boolean;
@@ -25,13 +29,15 @@ const KIRO = /^\*{0,2}(\d{1,3}(?:\.\d{1,3})+|\d{1,3}(?=\.))\.?\*{0,2}\s/;
 /** Captures the number or id that starts a title, as in `Task 3`, `ENG-12` or `1.2)`. */
 const LABEL =
   /^\W{0,4}(?:(?:task|step|issue|ticket|(?:user )?story|feature) #?(\d+(?:[a-z]\b)?(?:\.\d+(?:[a-z]\b)?)*)|(T-?\d+|[A-Z]\d+(?=:)|[A-Z][A-Z0-9]+-\d+)\b|(\d+(?:\.\d+)*)[.):]\s)/i;
-/** Matches a title that suggests a sequence, such as `Task 1` or `Step A`. */
-const SEQUENCE = /^\W{0,6}(?:task|step|任务)[ -]?#?(?:\d|[A-Z]\d*\b)/i;
-/** Matches a story that is numbered within its epic, such as `Story 2.1`. Each builds on those before it. */
-const EPIC_STORY = /^\W{0,6}story \d+\.\d/i;
+/** Matches a title such as `Task 1`, `Step A`, or `Story 2.1`, which builds on the earlier stories of its epic. */
+const STEP = /^\W{0,6}(?:(?:task|step|任务)[ -]?#?(?:\d|[A-Z]\d*\b)|story \d+\.\d)/i;
 
 const draftTitle = (draft: Draft): string => String(draft.fields.title);
 const kiroNumber = (title: string): string | null => KIRO.exec(title)?.[1]!.replace(/\.0$/, '') ?? null;
+
+export function isStep(title: string): boolean {
+  return STEP.test(title);
+}
 
 export function isSpecKit(title: string): boolean {
   return SPEC_KIT.test(title);
@@ -48,16 +54,18 @@ export interface Layout {
   readonly phases: ReadonlyMap<number, Phase>;
   /** False if the user has chosen the order with `--read-as`. */
   readonly setsOrder: boolean;
+  /** Whether the file has text besides its tasks and headings. */
+  readonly hasProse: boolean;
 }
 
 /**
  * Registers each task's number as an alias, by which dependencies can refer to it. Then sets the order by the first scheme that
- * applies: Spec Kit numbers, Kiro numbers, numbered task headings with steps, or phases such as "Phase 2". Otherwise the tasks
+ * applies: Spec Kit numbers, Kiro numbers, numbered steps, or phases such as "Phase 2". Otherwise the tasks
  * stay parallel.
  */
 export function applyNumbering(
   placed: readonly Placed[],
-  { isChecklist, phases, setsOrder }: Layout,
+  { isChecklist, phases, setsOrder, hasProse }: Layout,
   diagnostics: Diagnostics,
 ): Draft[] {
   const drafts = placed.map(({ draft }) => draft);
@@ -72,24 +80,21 @@ export function applyNumbering(
   const fractionMatching = (pattern: RegExp): number =>
     drafts.filter((draft) => pattern.test(draftTitle(draft))).length / drafts.length;
   const hasExplicitNeeds = drafts.some((draft) => draft.fields.needs !== undefined);
-  const open = placed.filter(({ draft }) => draft.state === 'open');
-  const sequence = open.filter(({ draft, isHeading }) => isHeading && SEQUENCE.test(draftTitle(draft)));
-  const hasSteps = isChecklist || sequence.some(({ draft }) => /^\W{0,8}step 1\b/im.test(String(draft.fields.text)));
+  // In a file that is only a list, `1.` and `2.` merely count the items.
+  const isInPlan = ({ headings }: Placed): boolean => hasProse || /\b(?:steps|plan)\b/i.test(headings.at(-1)?.title ?? '');
+  const steps = placed.filter((task) => {
+    const title = draftTitle(task.draft);
+    return isStep(title) || (task.isHeading ? KIRO.test(title) : task.isNumbered && isInPlan(task));
+  });
 
   let orderNote: string | null = null;
   if (fractionMatching(SPEC_KIT) >= 0.5) {
     orderNote = orderSpecKit(placed, diagnostics);
   } else if (isChecklist && drafts.length > 1 && fractionMatching(KIRO) > 0.5) {
     orderNote = orderKiro(drafts, hasExplicitNeeds, diagnostics);
-  } else if (hasSteps && !hasExplicitNeeds && sequence.length > 1) {
+  } else if (!hasExplicitNeeds && steps.length > 1) {
     orderInSequence(drafts);
-    orderNote = 'numbered tasks with steps run one after another; use `needs` or --read-as unordered to set another order';
-  } else if (
-    !hasExplicitNeeds &&
-    open.filter(({ draft, isHeading }) => isHeading && EPIC_STORY.test(draftTitle(draft))).length > 1
-  ) {
-    orderInSequence(drafts);
-    orderNote = 'numbered stories run one after another; use `needs` or --read-as unordered to set another order';
+    orderNote = 'numbered steps run one after another; use `needs` or --read-as unordered to set another order';
   }
 
   if (!setsOrder) return drafts;
@@ -98,7 +103,7 @@ export function applyNumbering(
     return drafts;
   }
 
-  const isNumbered = sequence.length > 1 || open.filter((one) => one.isNumbered).length > 1;
+  const isNumbered = placed.filter((task) => task.isNumbered && task.draft.state === 'open').length > 1;
   if (orderNote === null && isNumbered && !hasExplicitNeeds && drafts.every(({ dependsOn }) => dependsOn.length === 0)) {
     diagnostics.note(
       0,
@@ -113,14 +118,15 @@ export function applyNumbering(
  * for the user.
  */
 function orderSpecKit(placed: readonly Placed[], diagnostics: Diagnostics): string {
-  // The sections that have Spec Kit tasks, each identified by the line of its heading.
-  const phases = new Set(placed.filter(({ draft }) => SPEC_KIT.test(draftTitle(draft))).map(({ section }) => section));
+  // The sections that have Spec Kit tasks, each identified by its heading.
+  const phases = new Set(placed.filter(({ draft }) => SPEC_KIT.test(draftTitle(draft))).map(({ headings }) => headings.at(-1)));
   const parents = new Set(placed.map(({ draft }) => draft.parent));
   // `current` is the group of parallel tasks that is being collected, and `previous` is the group that it waits for.
   let previous: Draft[] = [];
   let current: Draft[] = [];
-  let parallelSection: number | null = null;
-  for (const { draft, section } of placed) {
+  let parallelSection: Block | undefined | null = null;
+  for (const { draft, headings } of placed) {
+    const section = headings.at(-1);
     const id = SPEC_KIT.exec(draftTitle(draft))?.[1];
     if (id !== undefined) draft.fields.id ??= id;
     if (draft.state !== 'open' || parents.has(draft)) continue;

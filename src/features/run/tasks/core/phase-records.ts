@@ -42,8 +42,8 @@ export function readPhases(
 
     const texts = (keys: readonly string[]): string[] => keys.map((name) => phase[name]).filter((one) => typeof one === 'string');
     const context = [`Part of: ${texts(NAME_KEYS)[0] ?? `Phase ${position + 1}`}`, ...texts(TEXT_KEYS)].join('\n\n');
-    const [status = 'open'] = texts(['status']);
-    const state = stateNamed(status, options.statuses) ?? 'open';
+    const status = texts(['status'])[0] || 'open';
+    const state = stateNamed(status, options.statuses);
 
     const tasks = phase[key] as unknown[];
     for (const [i, task] of tasks.entries()) {

@@ -221,13 +221,12 @@ it.each([
   expect(`${title} ${text}`.replace(/\s+/g, ' ')).toBe(`${first} ${second} Part of: Clean-up Be brief. More.`);
 });
 
-it('a file with one task per line is still read that way when one task has a bullet list below it', () => {
+it('a file with both lines and a list is refused until the user chooses one', () => {
   const text = 'Fix the login\nSplit the code into:\n- data\n- models\nAdd a logo\nSpeed up the search';
-  expect(titles(text)).toEqual(['Fix the login', 'Split the code into:', 'Add a logo', 'Speed up the search']);
-  expect(read(text).tasks[1]!.text).toBe('- data\n- models');
-  expect(notes(text)).toContain('--read-as bullets');
+  expect(() => read(text)).toThrow('either the list items or the other lines');
+  expect(titles(text, ['lines'])).toEqual(['Fix the login', 'Split the code into:', 'Add a logo', 'Speed up the search']);
+  expect(read(text, ['lines']).tasks[1]!.text).toBe('- data\n- models');
   expect(titles(text, ['bullets'])).toEqual(['data', 'models']);
-  expect(notes('We sell hats.\nIt is slow.\nBe brief.\n\n- Fix the login')).toContain('--read-as lines');
 });
 
 it.each<[TaskReading[], string, string]>([

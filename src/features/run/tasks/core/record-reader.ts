@@ -311,10 +311,8 @@ export class RecordReader {
       this.#diagnostics.note(draft.line, `status \`${clip(words[waiting]!)}\`; left out`);
       return 'postponed';
     }
-    // Jira files a status such as "QA" under the category "In Progress". That is enough for a run, but not for a service.
-    if (named.includes(null) && (this.#diagnostics.isPerTask || !named.some(Boolean))) {
-      reportUnknownStatus(draft, words[named.indexOf(null)]!, this.#diagnostics);
-    }
+    // Jira files a status such as "QA" under the category "In Progress", so a known category is not enough.
+    if (named.includes(null)) reportUnknownStatus(draft, words[named.indexOf(null)]!, this.#diagnostics);
     return 'open';
   }
 }

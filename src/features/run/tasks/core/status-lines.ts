@@ -1,10 +1,8 @@
 /** Reads the status that the text of a Markdown task states: `Status: Done`, or a heading `Status` with the value below it. */
 import { clip, type Diagnostics, type Draft, type ReadOptions } from './draft.ts';
-import type { Placed } from './numbering.ts';
 import type { Block, Outline } from './outline.ts';
-import { phaseIn } from './phases.ts';
 import { reportUnknownStatus, stateNamed } from './status.ts';
-import { isStoryHeading, isTaskHeading } from './task-sections.ts';
+import { isStory } from './task-sections.ts';
 
 export interface Status {
   readonly name: string;
@@ -53,49 +51,34 @@ export function applyStatus(draft: Draft, { name, line }: Status, { statuses }: 
   if (named === null) return reportUnknownStatus(draft, name, diagnostics);
   const hasBlockers = draft.dependsOn.length > 0 || draft.fields.needs !== undefined;
   draft.state = named !== 'blocked' ? named : hasBlockers ? 'open' : 'postponed';
-  if (draft.state === 'done') diagnostics.note(line, `status \`${clip(name)}\`; left out`);
-  if (draft.state === 'postponed') diagnostics.note(line, `status \`${clip(name)}\`; left out until it is \`To Do\``);
-}
-
-/**
- * Handles the status that a document states for itself, in its front matter or above its first task. If the document is one
- * story, the status applies to its tasks. A finished plan only gets a note, because it may be the planning that is finished.
- */
-export function applyDocumentStatus(
-  outline: Outline,
-  placed: readonly Placed[],
-  options: ReadOptions,
-  diagnostics: Diagnostics,
-): void {
-  const open = placed.filter(({ draft }) => draft.state === 'open');
-  if (open.length === 0) return;
-  // Without labels, the status itself may have been taken for the first task.
-  const isStatus = (line: number): boolean =>
-    [STATUS_HEADING, STATUS_LINE].some((form) => form.test(outline.lines[line - 1]?.slice(0, 300) ?? ''));
-  const isMisreadStatus = ({ draft, section }: Placed): boolean =>
-    isStatus(draft.line) || (isStatus(section) && stateNamed(String(draft.fields.title)) !== null);
-  const firstTask = placed.find((task) => !isMisreadStatus(task));
-  const inFrontMatter = /^status:[ \t]*(\S.*)/m.exec(outline.frontMatter)?.[1];
-  const status =
-    inFrontMatter === undefined ? documentStatus(outline, firstTask?.draft.line) : { name: statusName(inFrontMatter), line: 1 };
-  if (status === null) return;
-  const state = stateNamed(status.name, options.statuses);
-  if (isOneStory(outline)) {
-    for (const { draft } of open) applyStatus(draft, status, options, diagnostics);
-  } else if (state === 'done' || state === 'cancelled') {
-    diagnostics.note(status.line, `the document has the status \`${clip(status.name)}\`, but its open tasks run`);
+  if (draft.state === 'done' || draft.state === 'postponed') {
+    diagnostics.note(line, `status \`${clip(name)}\`; left out, unless you use --read-status '${clip(name)}=open'`);
   }
 }
 
-/** Whether a document is titled as a story, or has the sections of one, and is not divided into task headings or phases. */
-function isOneStory({ blocks }: Outline): boolean {
-  const headings = blocks.filter(({ kind }) => kind === 'heading');
-  const stories = headings.filter(isStoryHeading);
-  if (stories.length > 0) return stories.length === 1 && stories[0] === headings[0];
-  if (headings.some((heading) => isTaskHeading(heading) || phaseIn(heading.title) !== null)) return false;
-  return headings.some(
-    ({ level, title }) => level === 2 && /^\P{L}{0,8}(?:acceptance criteria|(?:user )?story)\P{L}*$/iu.test(title),
+/**
+ * Applies the status that a document states for itself, in its front matter or below its title, to its open tasks. Only a story
+ * is held back by `Draft` or an unknown status, because in a plan those describe the writing.
+ */
+export function applyDocumentStatus(
+  outline: Outline,
+  drafts: readonly Draft[],
+  options: ReadOptions,
+  diagnostics: Diagnostics,
+): void {
+  const headings = outline.blocks.filter(({ kind }) => kind === 'heading');
+  const firstPart = outline.blocks.find((block, i) => i > 0 && block.kind === 'heading' && !/status/i.test(block.title));
+  const firstTask = drafts.find(
+    ({ fields }) => !/status/i.test(String(fields.title)) && stateNamed(String(fields.title)) === null,
   );
+  const inFrontMatter = /^status:[ \t]*(\S.*)/m.exec(outline.frontMatter)?.[1];
+  const before = Math.min(firstPart?.line ?? Infinity, firstTask?.line ?? Infinity, outline.lines.length + 1);
+  const status = inFrontMatter === undefined ? documentStatus(outline, before) : { name: statusName(inFrontMatter), line: 1 };
+  if (status === null) return;
+
+  const isAboutWriting = stateNamed(status.name, options.statuses) === null || /^draft/i.test(status.name);
+  if (isAboutWriting && !isStory(headings[0]?.title ?? '')) return;
+  for (const draft of drafts) if (draft.state === 'open') applyStatus(draft, status, options, diagnostics);
 }
 
 /** Returns the cell in a table's `Status` column. Only a table with a single row describes the task itself. */

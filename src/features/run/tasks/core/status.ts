@@ -25,15 +25,15 @@ export function stateNamed(word: string, statuses: ReadOptions['statuses'] = {})
   return STATES.get(explained === undefined ? name : normalize(explained[1])) ?? null;
 }
 
-/** Reports the unknown status of a task. A service does not start such a task. A run does, after a note. */
+/**
+ * Keeps a task of unknown status from starting. It stays open, so that the tasks that depend on it do not start either. A service
+ * reports that as the task's problem, and a run as a note.
+ */
 export function reportUnknownStatus(draft: Draft, word: string, diagnostics: Diagnostics): void {
-  const status = `unknown status \`${clip(word)}\``;
-  const flag = `--read-status '${clip(word)}=done' (or =open, =postponed)`;
-  if (diagnostics.isPerTask) {
-    diagnostics.taskProblem(draft, status, `write \`To Do\` to start it, or \`Done\` or \`On hold\`, or use ${flag}`);
-  } else {
-    diagnostics.note(draft.line, `${status} is read as open; to change that, use ${flag}`);
-  }
+  const what = `unknown status \`${clip(word)}\``;
+  const todo = `write \`To Do\` to start it, or \`Done\` or \`On hold\`, or use --read-status '${clip(word)}=open' (or =done, =postponed)`;
+  draft.obstacle = { what, todo };
+  if (diagnostics.isPerTask) diagnostics.taskProblem(draft, what, todo);
 }
 
 function normalize(word: string): string {

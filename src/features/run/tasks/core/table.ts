@@ -1,7 +1,7 @@
 /** Reads tasks from rows: a tracker's CSV export, or a Markdown table. The header row names the fields. */
 import { clip, type Diagnostics, type Draft, type ReadOptions } from './draft.ts';
 import { standardHeader, missingMappedColumn } from './columns.ts';
-import type { Outline } from './outline.ts';
+import type { Block, Outline } from './outline.ts';
 import { fieldMeaning, normalizeFieldName } from './record-fields.ts';
 import { type Field, RecordReader } from './record-reader.ts';
 
@@ -12,6 +12,7 @@ export interface Row {
 }
 
 const PREAMBLE_ROWS_MAX = 20; // an export may have a title and filters above its header
+const TOTAL = /^\W*(?:(?:grand |sub-?)?totals?|sum)\W*(?:\d.*)?$/i;
 
 /** Whether these cells are a header row, with a column from which a title can be taken. */
 export function isHeader(cells: readonly string[], options: ReadOptions = {}): boolean {
@@ -54,6 +55,10 @@ export function readTable(all: readonly Row[], options: ReadOptions, diagnostics
       diagnostics.note(line, 'repeats the header row; left out');
       continue;
     }
+    if (isTotalRow(cells)) {
+      diagnostics.note(line, 'a total is not a task; left out');
+      continue;
+    }
     if (cells.slice(header.length).some((cell) => cell.trim() !== '')) {
       const what = `the row has ${cells.length} cells and the header ${header.length}`;
       reader.reject(line, what, 'put quotes around a value that contains the separator');
@@ -88,10 +93,10 @@ export function readTable(all: readonly Row[], options: ReadOptions, diagnostics
 }
 
 /**
- * Returns the rows of the pipe tables that list tasks, or null if there are none. They are parsed here because CommonMark has no
+ * Returns the pipe tables that list tasks and their rows, or null if there are none. They are parsed here because CommonMark has no
  * tables.
  */
-export function markdownTable({ blocks, lines }: Outline, options: ReadOptions, diagnostics: Diagnostics): Row[] | null {
+export function markdownTable({ blocks, lines }: Outline, options: ReadOptions): { rows: Row[]; blocks: Block[] } | null {
   const splitCells = (line: number): string[] =>
     (lines[line - 1] ?? '')
       .trim()
@@ -108,11 +113,16 @@ export function markdownTable({ blocks, lines }: Outline, options: ReadOptions, 
   if (tables.length === 0) return null;
   const header = splitCells(tables[0]!.line);
   // Only the tables with the same header as the first one are read.
-  const same = new Set(tables.filter(({ line }) => splitCells(line).join('|') === header.join('|')));
+  const same = tables.filter(({ line }) => splitCells(line).join('|') === header.join('|'));
   const rows: Row[] = [{ line: tables[0]!.line, cells: header }];
-  for (const block of blocks) {
-    if (same.has(block)) for (let line = block.line + 2; line <= block.end; line++) rows.push({ line, cells: splitCells(line) });
-    else if (block.kind !== 'heading') diagnostics.note(block.line, 'outside the table of tasks; left out', block.end);
+  for (const block of same) {
+    for (let line = block.line + 2; line <= block.end; line++) rows.push({ line, cells: splitCells(line) });
   }
-  return rows;
+  return { rows, blocks: same };
+}
+
+/** Whether a row has only a word such as "Total", and numbers. */
+function isTotalRow(cells: readonly string[]): boolean {
+  const [first = '', ...others] = cells.map((cell) => cell.trim()).filter((cell) => /[\p{L}\d]/u.test(cell));
+  return TOTAL.test(first) && others.every((cell) => /^\P{L}*\d|^=/u.test(cell));
 }

@@ -124,7 +124,7 @@ describe('a Markdown checklist', () => {
 
   it.each([
     ['an empty file', ' \n\n', '1: the file is empty: write lines such as `- [ ] fix the parser'],
-    ['a single sentence', '# Plan\nPlease fix everything.', '2: the file has one sentence and no list: write lines such as'],
+    ['a single sentence', '# Plan\nPlease fix everything.', '2: the file has paragraphs and no list'],
     ['nothing but a comment', '<!-- - [ ] a -->', '1: the file has no task outside comments'],
     ['a checkbox without a space', '- [ ] a\n- [] b', '2: `[]` is not a checkbox: write `- [ ]`'],
     ['a checkbox without a title', '- [ ]', '1: a task without a title'],

@@ -1,6 +1,6 @@
 /**
- * Handles Markdown checklists whose tasks are headings: `### Task 1: ...` with its steps below it, or a feature with its
- * acceptance criteria. Each such section is converted to one checklist item, so that one reader handles every form.
+ * Finds the headings of a Markdown file that are tasks, such as `### Task 1: ...` with its steps below it. Each such section is
+ * converted to one list item, so that one reader handles every form.
  */
 import type { Diagnostics, State } from './draft.ts';
 import { hasAttributes } from './entry.ts';
@@ -13,30 +13,31 @@ import { stateNamed } from './status.ts';
 /** Matches the label of a task heading, such as `Task 1`, `Step A:`, `T001` or `ENG-12:`. */
 const LABEL =
   /^[^\p{L}\d]{0,6}(?:(?:[Tt]ask|TASK|[Ss]tep|STEP) [A-Z](?=\d|[:.)])|(?:[Tt]ask|TASK|[Ss]tep|STEP|[Ii]ssue|[Tt]icket|(?:[Uu]ser )?[Ss]tory|[Ff]eature|[Bb]ug|任务)[ -]?#?(?=\d)|T-?(?=\d+\b)|[A-Z][A-Z\d]{1,9}-(?=\d+\]?(?::| [-–—] )))([\d.]*)/u;
-const CRITERIA =
-  /^[^\p{L}]{0,8}(?:(?:acceptance|success|exit|done|completion) criteria|acceptance|definition of done|done when)\b[^\p{L}]*$/iu;
-/** Matches sections whose checkboxes are for a reviewer to tick, and are not tasks. */
-const NON_TASK_SECTION =
-  /criteria|acceptance|definition of done|done when|verif|validation|checklist|prerequisite|review|sign-?off|before (?:you|merg|start)|\b(?:deliverables|(?:success|quality|key) (?:metrics|gates?|indicators)|(?:performance|coverage|quality) targets|outcomes|out of scope|open questions)\b/i;
-/** Matches the title of a list that says when work is finished, such as "Phase 2 success criteria". */
-const CRITERIA_TITLE =
-  /\b(?:(?:acceptance|success|exit|done|completion|verification|validation) criteria|definition of done|done when|success metrics)(?: \(.{0,40}\)| for .{0,40})?[^\p{L}]*$/iu;
 const STORY = /^[^\p{L}\d]{0,6}(?:(?:user )?story[ -]?#?|US-?)\d/iu;
+/** Matches the title of a list that says when work is finished, such as "Phase 2 success criteria". */
+const CRITERIA =
+  /(?:\b(?:(?:acceptance|success|exit|done|completion|verification|validation) criteria|definition of done|done when|success metrics)(?: \(.{0,40}\)| for .{0,40})?|^\P{L}{0,8}acceptance)\P{L}*$/iu;
+/** Matches sections whose checkboxes are for a reviewer to tick. */
+const REVIEW_SECTION =
+  /criteria|acceptance|definition of done|done when|verif|validation|checklist|prerequisite|review|sign-?off|before (?:you|merg|start)|\b(?:deliverables|(?:success|quality|key) (?:metrics|gates?|indicators)|(?:performance|coverage|quality) targets|outcomes|out of scope|open questions)\b/i;
 /** The character in the checkbox for each state. */
 const BOXES: Readonly<Record<State, string>> = { open: ' ', done: 'x', cancelled: 'x', postponed: '-' };
 
-interface Section {
+export interface Section {
   readonly heading: Block;
   /** Everything up to the next heading of the same or a higher level. */
   readonly blocks: Block[];
 }
 
+/** What the headings and labels above a checkbox say about it. `review` is a list such as "Prerequisites" or "Verification". */
+export type BoxRole = 'work' | 'criteria' | 'review';
+
 export function isTaskHeading({ kind, title }: Block): boolean {
   return kind === 'heading' && LABEL.test(parseMarkers(title).title);
 }
 
-export function isStoryHeading({ kind, title }: Block): boolean {
-  return kind === 'heading' && STORY.test(parseMarkers(title).title);
+export function isStory(title: string): boolean {
+  return STORY.test(parseMarkers(title).title);
 }
 
 /** Returns the checkbox items among these blocks, at any depth. */
@@ -46,68 +47,53 @@ export function boxesIn(blocks: readonly Block[]): Block[] {
   );
 }
 
-/** Whether a checkbox is a task wherever it appears, because it has attributes or a Spec Kit number such as `T001`. */
+/** Whether an item is a task wherever it appears, because it has attributes or a Spec Kit number such as `T001`. */
 export function isExplicitTask({ title }: Block): boolean {
   return hasAttributes(title) || isSpecKit(parseMarkers(title).title);
 }
 
+/** Returns the label of a title without its punctuation, such as `Task1`, or null. */
+export function taskLabel({ title }: Block): string | null {
+  return LABEL.exec(parseMarkers(title).title)?.[0].replace(/[^\p{L}\d]/gu, '') ?? null;
+}
+
+/** Returns the sections with a label. Beside tasks or stories, another label such as "Step 1" or "FR-1:" only describes or groups. */
+export function labelledSections(blocks: readonly Block[]): Section[] {
+  const isTask = (heading: Block): boolean => /^task/i.test(taskLabel(heading) ?? '');
+  const stories = findSections(blocks, (heading) => isStory(heading.title) || isTask(heading));
+  if (stories.filter(({ heading }) => isStory(heading.title)).length > 1) return stories;
+
+  const tasks = findSections(blocks, (heading) => isTaskHeading(heading) && !/^step/i.test(taskLabel(heading)!));
+  const hasSteps = tasks.some((section) => boxesIn(section.blocks).length > 0);
+  return hasSteps ? tasks : findSections(blocks, isTaskHeading);
+}
+
 /**
- * Returns the blocks with each task section as one item, or null if the checkboxes are the tasks. `isForced` is set by
- * `--read-as headings`.
+ * Returns the sections that would be the tasks if the headings are: those at the level of a heading with attributes or a checkbox,
+ * or else at the outermost level that has several headings and does not only group others.
  */
-export function taskSections(outline: Outline, isForced: boolean, diagnostics: Diagnostics): Block[] | null {
-  // If there are task headings, a heading such as "Step 1" is part of a task or groups several, and is not a task itself.
-  const tasks = findSections(outline.blocks, (heading) => isTaskHeading(heading) && !/^\W{0,8}step/i.test(heading.title));
-  // In a requirements document, the stories are the work. Other labels, such as "FR-1:" or "Feature 2", describe or group it.
-  const stories = findSections(
-    outline.blocks,
-    (heading) => isStoryHeading(heading) || (/^\W{0,8}task\b/i.test(heading.title) && isTaskHeading(heading)),
-  );
-  const hasStories = stories.filter(({ heading }) => isStoryHeading(heading)).length > 1;
-  const hasSteps = tasks.some(({ blocks }) => boxesIn(blocks).length > 0);
-  const labelled = hasStories ? stories : hasSteps ? tasks : findSections(outline.blocks, isTaskHeading);
-  // Without labelled headings, take the headings that have acceptance criteria.
-  const sections = labelled.length > 0 ? labelled : sectionsWithCriteria(outline);
+export function namedSections(blocks: readonly Block[]): Section[] {
+  const named = blocks.filter(({ kind, title }) => kind === 'heading' && title !== '' && sectionKind(title) === null);
+  const next = new Map(blocks.map((block, i) => [block, blocks[i + 1]]));
+  const at = (level: number): Block[] => named.filter((heading) => heading.level === level);
+  const hasTasks = (level: number): boolean => {
+    const below = at(level + 1).map(({ title }) => title.toLowerCase());
+    const isTemplate = new Set(below).size < below.length; // repeated subheadings, such as "Description" in every task
+    return at(level).length > 1 && (isTemplate || at(level).some((heading) => (next.get(heading)?.level ?? 0) <= level));
+  };
 
-  const sectionBlocks = new Set(sections.flatMap(({ blocks }) => blocks));
-  const steps = boxesIn([...sectionBlocks]);
-  const nonTaskCheckboxes = findNonTaskCheckboxes(outline, sectionBlocks, sections);
-  const outsideTasks = outline.blocks.filter(
-    (block) => !sectionBlocks.has(block) && !nonTaskCheckboxes.has(block) && boxesIn([block]).length > 0,
-  );
+  const levels = [1, 2, 3, 4, 5, 6];
+  const level = levels.find((each) => at(each).some(isMarkedHeading)) ?? levels.find(hasTasks) ?? named.at(-1)?.level ?? 0;
+  const chosen = new Set(at(level));
+  return findSections(blocks, (heading) => chosen.has(heading));
+}
 
-  // The checkboxes are the tasks if there is no task section. Unless headings are forced, they are also the tasks if one inside a
-  // section is explicitly a task, or if all of them lie outside sections that are not stories.
-  const areAllOutside = steps.length === 0 && outsideTasks.length > 0 && !hasStories;
-  if (sections.length === 0 || (!isForced && (steps.some(isExplicitTask) || areAllOutside))) {
-    const hint = 'the checkboxes are read as tasks, not the headings; for the reverse, use --read-as headings';
-    for (const { heading } of sections) diagnostics.note(heading.line, hint);
-    return null;
-  }
-
-  const items = new Map(sections.map((section) => [section.heading, sectionToItem(section)]));
-  const first = outline.blocks.findIndex((block) => items.has(block) || block === outsideTasks[0]);
-  const ancestors = enclosingHeadings(outline.blocks, first);
-
-  const reading =
-    'the heading is read as one task, and its checkboxes as steps; to run each checkbox as a task, use --read-as checkboxes';
-  for (const { line } of items.keys()) diagnostics.note(line, reading);
-  for (const { line, end } of nonTaskCheckboxes) {
-    diagnostics.note(line, 'checkboxes outside the task headings that are not read as tasks', end);
-  }
-  for (const { line } of outsideTasks) diagnostics.note(line, 'a checkbox outside the task headings is a task of its own');
-
-  return outline.blocks.flatMap((block, i): Block | Block[] => {
-    if (sectionBlocks.has(block) || nonTaskCheckboxes.has(block)) return [];
-    // Sections above the first task, such as "Architecture", introduce all tasks. Turn them into text, so that they are added to
-    // each task. Headings that enclose the first task stay headings.
-    if (i < first && !ancestors.has(block)) return { ...block, kind: 'text', level: 0 };
-    return items.get(block) ?? block;
-  });
+export function isMarkedHeading({ title }: Block): boolean {
+  return hasAttributes(title) || parseMarkers(title).box !== null;
 }
 
 /** Returns the outermost headings that `isChosen` accepts, with their content. */
-function findSections(blocks: readonly Block[], isChosen: (heading: Block) => boolean): Section[] {
+export function findSections(blocks: readonly Block[], isChosen: (heading: Block) => boolean): Section[] {
   const sections: Section[] = [];
   let open: Section | null = null;
   for (const block of blocks) {
@@ -118,75 +104,15 @@ function findSections(blocks: readonly Block[], isChosen: (heading: Block) => bo
   return sections;
 }
 
-/** Maps each checklist of acceptance criteria to the heading that it belongs to. */
-function findCriteria({ blocks, lines }: Outline): Map<Block, Block | undefined> {
-  const found = new Map<Block, Block | undefined>();
+/**
+ * Returns the role of each top-level item that contains checkboxes. It follows from the label above the list, and from the headings
+ * below the document's title and the nearest phase.
+ */
+export function boxRoles({ blocks, lines }: Outline): Map<Block, BoxRole> {
+  const roles = new Map<Block, BoxRole>();
   const above: Block[] = [];
-  let isCriteria = false;
-  for (const block of blocks) {
-    if (block.kind === 'heading') {
-      while ((above.at(-1)?.level ?? 0) >= block.level) above.pop();
-      isCriteria = CRITERIA.test(block.title);
-      if (!isCriteria) above.push(block);
-    } else if (block.kind !== 'item') {
-      isCriteria = CRITERIA.test(lines[block.end - 1]!.slice(0, 100));
-    } else if ((isCriteria || CRITERIA.test(block.title.slice(0, 100))) && boxesIn([block]).length > 0) {
-      found.set(block, above.at(-1));
-    }
-  }
-  return found;
-}
-
-/**
- * Returns the sections that have acceptance criteria and therefore are tasks. Phases, generic sections such as "Plan", and
- * sections that contain other tasks are excluded.
- */
-function sectionsWithCriteria(outline: Outline): Section[] {
-  const criteria = findCriteria(outline);
-  if (criteria.size === 0) return [];
-  const owners = new Set(criteria.values());
-  for (const heading of owners) {
-    if (heading === undefined || phaseIn(heading.title) !== null || sectionKind(heading.title) !== null) owners.delete(heading);
-  }
-  for (const { heading, blocks } of findSections(outline.blocks, (one) => owners.has(one))) {
-    if (blocks.some((block) => block.kind === 'heading' && (owners.has(block) || phaseIn(block.title) !== null))) {
-      owners.delete(heading);
-    }
-  }
-  const sections = findSections(outline.blocks, (heading) => owners.has(heading));
-  const hasOnlyCriteria = outline.blocks.every((block) => criteria.has(block) || boxesIn([block]).length === 0);
-  // A single such section counts only if the document has no other checkboxes.
-  return sections.length > 1 || hasOnlyCriteria ? sections : [];
-}
-
-/**
- * Returns the blocks of a checklist without its criteria, which say when the tasks are finished. If it has nothing but criteria,
- * they are the tasks.
- */
-export function withoutCriteria(outline: Outline, diagnostics: Diagnostics): Block[] {
-  const lists = [...checklistTitles(outline)];
-  const criteria = new Set(
-    lists.flatMap(([block, titles]) =>
-      titles.some((title) => CRITERIA_TITLE.test(title) || CRITERIA.test(title)) && !boxesIn([block]).some(isExplicitTask)
-        ? block
-        : [],
-    ),
-  );
-  const areTasks = criteria.size === lists.length;
-  const note = areTasks
-    ? 'acceptance criteria are read as tasks; remove their checkboxes, or label the heading of their task: `## Task 1: ...`'
-    : 'criteria are not tasks; left out, unless you use --read-as checkboxes';
-  for (const block of criteria) if (parseMarkers(block.title).state === 'open') diagnostics.note(block.line, note);
-  return outline.blocks.filter((block) => areTasks || !criteria.has(block));
-}
-
-/**
- * Maps each top-level item that contains checkboxes to the titles that describe it, outermost first: the enclosing headings below
- * the document's title and the nearest phase, and then the labels above its list.
- */
-function checklistTitles({ blocks, lines }: Outline): Map<Block, string[]> {
-  const found = new Map<Block, string[]>();
-  const above: Block[] = [];
+  const isBoundary = ({ level, title }: Block): boolean => level === 1 || (phaseIn(title) !== null && !CRITERIA.test(title));
+  const isLabel = (text: string): boolean => /^\W{0,4}\w[^.!?]{0,50}(?::[*_]*|\*\*)\s*$/.test(text);
   let label = '';
   for (const block of blocks) {
     if (block.kind === 'heading') {
@@ -196,49 +122,63 @@ function checklistTitles({ blocks, lines }: Outline): Map<Block, string[]> {
     } else if (block.kind === 'text') {
       label = lines[block.end - 1]!.slice(0, 100);
     } else if (boxesIn([block]).length > 0) {
-      const isBoundary = ({ level, title }: Block): boolean =>
-        level === 1 || (phaseIn(title) !== null && !CRITERIA_TITLE.test(title));
       const headings = above.slice(above.findLastIndex(isBoundary) + 1).map(({ title }) => title.slice(0, 200));
       const parent = parseMarkers(block.title).box === null ? block.title.slice(0, 100) : '';
-      const labels = [label, parent].filter(
-        (text) => CRITERIA.test(text) || /^\W{0,4}\w[^.!?]{0,50}(?::[*_]*|\*\*)\s*$/.test(text),
-      );
-      found.set(block, [...headings, ...labels]);
+      const titles = [...headings, ...[label, parent].filter((text) => isLabel(text) || CRITERIA.test(text))];
+      if (boxesIn([block]).some(isExplicitTask)) roles.set(block, 'work');
+      else if (titles.some((title) => CRITERIA.test(title))) roles.set(block, 'criteria');
+      else roles.set(block, titles.some((title) => REVIEW_SECTION.test(title)) ? 'review' : 'work');
     }
   }
-  return found;
+  return roles;
 }
 
-/** Returns the checkboxes outside the task sections that are not work, such as a table of contents or a reviewer's checklist. */
-function findNonTaskCheckboxes(outline: Outline, sectionBlocks: ReadonlySet<Block>, sections: readonly Section[]): Set<Block> {
-  const taskLabel = (title: string): string | undefined => LABEL.exec(parseMarkers(title).title)?.[0].replace(/[^\p{L}\d]/gu, '');
-  const labels = new Set(sections.map(({ heading }) => taskLabel(heading.title) ?? ''));
-  const nonTaskCheckboxes = new Set<Block>();
-  for (const [block, titles] of sections.length === 0 ? [] : checklistTitles(outline)) {
-    const boxes = sectionBlocks.has(block) ? [] : boxesIn([block]);
-    if (boxes.length === 0 || boxes.some(isExplicitTask)) continue;
-    const isContents = boxes.every(({ title }) => labels.has(taskLabel(title) ?? '?'));
-    if (isContents || titles.some((title) => NON_TASK_SECTION.test(title))) nonTaskCheckboxes.add(block);
+/** Returns the blocks with each section as one item. Of the lists outside the sections, only those in `ownTasks` stay tasks. */
+export function sectionItems(
+  { blocks }: Outline,
+  sections: readonly Section[],
+  isChecklist: boolean,
+  ownTasks: ReadonlySet<Block>,
+  diagnostics: Diagnostics,
+): Block[] {
+  const items = new Map(sections.map((section) => [section.heading, sectionToItem(section, isChecklist)]));
+  const inSections = new Set(sections.flatMap((section) => section.blocks));
+  const first = blocks.findIndex((block) => items.has(block) || ownTasks.has(block));
+  const ancestors = enclosingHeadings(blocks, first);
+  for (const { heading } of sections.filter((section) => boxesIn(section.blocks).length > 0)) {
+    diagnostics.note(
+      heading.line,
+      'the heading is read as one task, and its checkboxes as steps; to run each checkbox as a task, use --read-as checkboxes',
+    );
   }
-  return nonTaskCheckboxes;
+
+  return blocks.flatMap((block, i): Block | Block[] => {
+    if (inSections.has(block)) return [];
+    if (!isChecklist) return items.get(block) ?? (block.kind === 'item' ? { ...block, kind: 'text' } : block);
+
+    if (ownTasks.has(block)) {
+      diagnostics.note(block.line, 'a checkbox outside the task headings is a task of its own');
+    } else if (boxesIn([block]).length > 0) {
+      diagnostics.note(block.line, 'checkboxes outside the task headings that are not read as tasks', block.end);
+      return [];
+    }
+    // Sections above the first task, such as "Architecture", become the context of every task.
+    return i < first && !ancestors.has(block) ? { ...block, kind: 'text', level: 0 } : (items.get(block) ?? block);
+  });
 }
 
 /**
- * Converts a section to a checklist item. It is done if the heading's checkbox or suffix says so, or if all its steps are ticked.
+ * Converts a section to an item. It is done if the heading's checkbox or suffix says so, or if all its steps are ticked.
  * `status-lines.ts` reads the status in its text.
  */
-function sectionToItem({ heading, blocks }: Section): Block {
-  const end = blocks.at(-1)?.end ?? heading.end;
+function sectionToItem({ heading, blocks }: Section, isChecklist: boolean): Block {
   const marks = parseMarkers(heading.title);
   const named = stateNamed(/(?:[([]| [-–—] )(\w{4,12})[)\]]?\W{0,4}$/.exec(heading.title.slice(-40))?.[1] ?? '');
   const steps = boxesIn(blocks).map(({ title }) => parseMarkers(title).state);
-  let state = marks.state;
-  if (state === 'open' && named === 'done') {
-    state = named;
-  } else if (marks.box === null && steps.includes('done') && steps.every((one) => one === 'done' || one === 'cancelled')) {
-    state = 'done';
-  }
-  return { ...heading, kind: 'item', title: `[${BOXES[state]}] ${marks.title}`, end, children: [] };
+  const isTicked = marks.box === null && steps.includes('done') && steps.every((step) => step === 'done' || step === 'cancelled');
+  const isDone = isTicked || (marks.state === 'open' && named === 'done');
+  const title = isChecklist || isDone ? `[${BOXES[isDone ? 'done' : marks.state]}] ${marks.title}` : heading.title;
+  return { ...heading, kind: 'item', title, end: blocks.at(-1)?.end ?? heading.end, children: [] };
 }
 
 /** Returns the headings whose sections contain the block at `index`. */

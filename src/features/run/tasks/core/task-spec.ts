@@ -100,6 +100,7 @@ function readFields(draft: Draft, { id, needs, directory, claimsFrom }: Resolved
     ...(allow.length === 0 ? {} : { allow }),
     ...(capabilities.length === 0 ? {} : { capabilities }),
     ...(directory === '' ? {} : { directory }),
+    ...(draft.plan === undefined ? {} : { plan: withoutControls(draft.plan) }),
   };
 }
 
