@@ -49,7 +49,7 @@ export const RUNNING: Commands = {
     description: [
       "Gives each task to an agent in a private clone, runs the repository's checks on the result, and commits the changes that pass to the branch `skein/N`, where they are ready for `skein land`. Your files and the branch that you have checked out are not changed.",
       'Tasks come from a file or a Backlog.md folder, from standard input (`-`) or from `--message`. Without tasks, Skein runs the checks and looks for work, such as type errors and lint findings. A paid agent starts only when you name it with `--agent` or `SKEIN_AGENT`.',
-      'An agent command may contain `{task}` (the title and text), `{prompt}`, `{files}`, `{failure}`, `{workspace}`, `{scratch}`, `{session}` and `{usd}`. The values are never parsed as shell code. The command also receives them as `SKEIN_TASK`, `SKEIN_PROMPT` and so on, and as JSON in the file named by `SKEIN_TASK_FILE`.',
+      'An agent command may contain `{task}` (the title, the text and any plan around them), `{prompt}`, `{files}`, `{failure}`, `{workspace}`, `{scratch}`, `{session}` and `{usd}`. The values are never parsed as shell code. The command also receives them as `SKEIN_TASK`, `SKEIN_PROMPT` and so on, and as JSON in the file named by `SKEIN_TASK_FILE`.',
       'Flags take precedence over `SKEIN_*` variables, which take precedence over `skein.yaml`.',
     ],
     flags: {

@@ -12,6 +12,7 @@ import { type Block, indentWidth, type Outline } from './outline.ts';
 import { phaseIn } from './phases.ts';
 import {
   boxesIn,
+  type BoxRole,
   boxRoles,
   findSections,
   isExplicitTask,
@@ -70,23 +71,31 @@ export function findTasks(outline: Outline, reading: TaskReading | undefined, is
     return bullets;
   }
 
-  if (hasBoxes) {
-    const roles = boxRoles(outline);
-    const criteria = new Set([...roles.keys()].filter((block) => roles.get(block) === 'criteria'));
-    const hasCriteria = (section: Section): boolean =>
-      phaseIn(section.heading.title) === null && section.blocks.some((block) => criteria.has(block));
-    const hasOnlyCriteria = criteria.size === roles.size;
-    if (sections.length > (hasOnlyCriteria ? 0 : 1) && sections.every(hasCriteria)) return asHeadings(true);
-
-    const leftOut = hasOnlyCriteria ? new Set<Block>() : criteria;
-    for (const { line } of leftOut) out.note(line, 'criteria are not tasks; left out, unless you use --read-as checkboxes');
-    const mark = [...roles.values()].includes('work') ? 'checkbox' : 'none';
-    return { blocks: blocks.filter((block) => !leftOut.has(block)), isChecklist: true, mark };
-  }
-
+  if (hasBoxes) return checkboxTasks(outline, sections, out);
   if (sections.some(({ heading }) => isMarkedHeading(heading))) return { ...asHeadings(false), mark: 'label' };
   if (areHeadingsTasks(outline, sections, hasList)) return asHeadings(false, headingsDoubt(outline, sections));
   return hasList ? { ...bullets, doubt: bulletsDoubt(outline) } : lineTasks(outline, isMarkdown, out);
+}
+
+/** The checkboxes are the tasks, except criteria. Sections that have criteria of their own are tasks as a whole. */
+function checkboxTasks(outline: Outline, sections: readonly Section[], out: Diagnostics): TaskForm {
+  const roles = [...boxRoles(outline)];
+  const withRole = (wanted: BoxRole): Set<Block> => new Set(roles.flatMap(([block, role]) => (role === wanted ? block : [])));
+  const criteria = withRole('criteria');
+  const work = withRole('work');
+  const hasOnlyCriteria = criteria.size === roles.length;
+  const owners = sections.filter(
+    ({ heading, blocks }) => phaseIn(heading.title) === null && blocks.some((box) => criteria.has(box)),
+  );
+  if (owners.length > (hasOnlyCriteria ? 0 : 1) && !boxesIn([...work]).some(isExplicitTask)) {
+    for (const block of owners.flatMap(({ blocks }) => blocks)) work.delete(block);
+    return { blocks: sectionItems(outline, owners, true, work, out), isChecklist: true, mark: 'checkbox' };
+  }
+
+  if (hasOnlyCriteria) criteria.clear();
+  for (const { line } of criteria) out.note(line, 'criteria are not tasks; left out, unless you use --read-as checkboxes');
+  const blocks = outline.blocks.filter((block) => !criteria.has(block));
+  return { blocks, isChecklist: true, mark: work.size > 0 ? 'checkbox' : 'none' };
 }
 
 /** Returns null if the checkboxes are the tasks: one in a section is explicitly a task, or they list the sections. */

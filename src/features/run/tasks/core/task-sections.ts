@@ -73,7 +73,8 @@ export function labelledSections(blocks: readonly Block[]): Section[] {
  * or else at the outermost level that has several headings and does not only group others.
  */
 export function namedSections(blocks: readonly Block[]): Section[] {
-  const named = blocks.filter(({ kind, title }) => kind === 'heading' && title !== '' && sectionKind(title) === null);
+  const isName = (title: string): boolean => title !== '' && sectionKind(title) === null && !CRITERIA.test(title);
+  const named = blocks.filter(({ kind, title }) => kind === 'heading' && isName(title));
   const next = new Map(blocks.map((block, i) => [block, blocks[i + 1]]));
   const at = (level: number): Block[] => named.filter((heading) => heading.level === level);
   const hasTasks = (level: number): boolean => {

@@ -26,7 +26,7 @@ const COPIES_MAX = 4_000_000;
 export function otherTextDoubt(outline: Outline, tasks: readonly Span[], mark: TaskForm['mark']): Doubt | undefined {
   const { blocks, lines } = outline;
   const countChars = (numbers: readonly number[]): number => numbers.reduce((sum, at) => sum + lines[at - 1]!.trim().length, 0);
-  const firstSection = blocks.find(({ kind }, i) => kind === 'heading' && i > 0)?.line ?? Infinity;
+  const firstSection = blocks.find(({ kind, level }, i) => kind === 'heading' && (i > 0 || level > 1))?.line ?? Infinity;
   const intro = { line: 1, end: Math.min(firstSection, tasks[0]?.line ?? 1) - 1 };
   const isIntroKnown = mark !== 'none' || countChars(lineNumbers(intro)) <= UNMARKED_INTRO_MAX;
   const background = findSections(blocks, ({ title, level }) => level > 1 && (sectionKind(title) ?? 'tasks') !== 'tasks');
