@@ -147,7 +147,7 @@ describe('a list without checkboxes', () => {
   it.each([
     ['numbered', '1. Fix a\n   - detail\n2) Fix b'],
     ['bullets', '# Plan\n## Backend\n- Fix a\n## Frontend\n* Fix b\n## Done\n- Fix c\n## Notes\n- be careful'],
-    ['labelled bullets', '- Backend:\n  - Fix a\n  - Fix b\n- ~~Fix c~~'],
+    ['labelled bullets', '- Backend:\n  - Fix a\n  - Fix b\n- ~~Fix c~~\n- <del>Fix d</del> _(0.4)_'],
     ['headings', '# Plan\n## Fix a\nIt loops.\n- on empty input\n## Fix b\nIt is slow.\n## Notes\nNone.'],
     ['headings in groups', '## Backend\n### Fix a\n## Frontend\n### Fix b'],
     ['headings with a template', '## Fix a\n### Steps\n1. x\n## Fix b\n### Steps\n1. y'],

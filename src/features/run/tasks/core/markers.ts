@@ -19,7 +19,7 @@ export function parseMarkers(line: string): Marked {
     state = 'done';
   } else if (box !== null && box !== ' ' && box !== '') {
     state = 'postponed';
-  } else if (/^~~[^~]+~~(?:$|\s*[(—–-])/.test(title)) {
+  } else if (/^(?:~~[^~]+~~|<del>[^<]+<\/del>)(?:$|[\s_*]*[(—–-])/.test(title)) {
     state = 'cancelled';
   }
   return { box, isOptional: found?.[2] !== undefined, title, state };

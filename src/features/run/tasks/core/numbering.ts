@@ -30,7 +30,7 @@ const KIRO = /^\*{0,2}(\d{1,3}(?:\.\d{1,3})+|\d{1,3}(?=\.))\.?\*{0,2}\s/;
 const LABEL =
   /^\W{0,4}(?:(?:task|step|issue|ticket|(?:user )?story|feature) #?(\d+(?:[a-z]\b)?(?:\.\d+(?:[a-z]\b)?)*)|(T-?\d+|[A-Z]\d+(?=:)|[A-Z][A-Z0-9]+-\d+)\b|(\d+(?:\.\d+)*)[.):]\s)/i;
 /** Matches a title such as `Task 1`, `Step A`, or `Story 2.1`, which builds on the earlier stories of its epic. */
-const STEP = /^\W{0,6}(?:(?:task|step|任务)[ -]?#?(?:\d|[A-Z]\d*\b)|story \d+\.\d)/i;
+const STEP = /^\W{0,6}(?:(?:task|step|任务)[ -]?#?(?:\d|[A-Z]\d*\b)|(?:story |T-?)\d+\.\d)/i;
 
 const draftTitle = (draft: Draft): string => String(draft.fields.title);
 const kiroNumber = (title: string): string | null => KIRO.exec(title)?.[1]!.replace(/\.0$/, '') ?? null;

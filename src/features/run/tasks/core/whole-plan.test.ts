@@ -14,6 +14,7 @@ describe('numbered steps', () => {
   it.each([
     '## Step 1: Add a store\nText.\n## Step 2: Redeem a card\nText.',
     '## Task 1: Add a store\n## Task 2: Redeem a card',
+    '## T-2.1: Add a store\n## T-3.1: Redeem a card',
     '## 1. Add a store\nText.\n## 2. Redeem a card\nText.',
     '- [ ] Step 1: Add a store\n- [ ] Step 2: Redeem a card',
     '## Steps\n1. Add a store\n2. Redeem a card',
