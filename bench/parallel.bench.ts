@@ -2,24 +2,23 @@
  * How many published features that touch the same files Skein gets onto one branch with its default options, beside plain
  * `git merge`.
  *
- * - SKEIN_PARALLEL_SET: the folder with CooperBench's lists (see parallel/feature-lists.ts). The sandbox must see it and its
- *   Python, so neither can be below /tmp.
- * - SKEIN_PARALLEL_RESOLVER: the model, as a shell line. It starts in the sandboxed checkout, with Skein's prompt on stdin, and with
- *   only PATH and HOME. The pairs do not need it.
+ * - SKEIN_PARALLEL_SET: the folder with CooperBench's lists (see parallel/feature-lists.ts). The sandbox must see the programs
+ *   that their checks start, so those cannot be below /tmp.
+ * - SKEIN_PARALLEL_RESOLVER: the model, as a shell line. It starts in the checkout, outside Skein's sandbox, with Skein's prompt on
+ *   stdin, and prints its last message. Its variables are PATH, HOME, REPOSITORY, LIST, TASK and CHECK. The pairs and recorded
+ *   calls do not need it.
  * - SKEIN_PARALLEL_ONLY: `pairs`, `lists`, or the start of a result's name, such as `lists-task2956`.
+ * - SKEIN_PARALLEL_RECORDINGS: where the model's calls are kept, by default the folder's `recordings`.
  * - SKEIN_PARALLEL_RESULTS: where results are kept, by default the folder's `results`. They are not computed again, so remove
  *   them after changing Skein.
  */
-import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
-import { join, resolve } from 'node:path';
 import { compiled } from '../tools/bench/command.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
-import { type FeatureList, readFeatureLists } from './parallel/feature-lists.ts';
-import { type Branch, integrate, type Integration, type SkeinBranch } from './parallel/integrate.ts';
+import { type FeatureList, publishedPatches, readFeatureLists, shuffled } from './parallel/feature-lists.ts';
+import { integrate, type Integration, isFinished, type SkeinBranch } from './parallel/integrate.ts';
+import { forEachList, readFolders } from './parallel/results.ts';
 
-const SEED = 'bench/parallel';
 const PAIRS = 60;
 /** Some lists' tests mostly sleep. */
 const PAIRS_PER_CORE = 3;
@@ -27,46 +26,26 @@ const PAIRS_PER_CORE = 3;
 const FIXED_LISTS = new Set(['task2956', 'task1465']);
 
 export default async function parallelBench(): Promise<readonly Measurement[]> {
-  const { SKEIN_PARALLEL_SET: set, SKEIN_PARALLEL_RESOLVER: resolver, SKEIN_PARALLEL_ONLY: only = '' } = process.env;
-  if (set === undefined) throw new Error("set SKEIN_PARALLEL_SET to CooperBench's lists: see bench/parallel/feature-lists.ts");
-  const all = readFeatureLists(resolve(set));
+  const { SKEIN_PARALLEL_ONLY: only = '' } = process.env;
+  const all = readFeatureLists(readFolders().set, ['click', 'jinja']);
   const isSelected = ({ name }: FeatureList): boolean => name.startsWith(only);
-  const pairs = draw(all.flatMap(allPairs), PAIRS).filter(isSelected);
+  const pairs = shuffled(all.flatMap(allPairs)).slice(0, PAIRS).filter(isSelected);
   const isFixed = ({ name }: FeatureList): boolean => FIXED_LISTS.has(name);
   const others = all.filter((list) => !isFixed(list));
-  const lists = [...all.filter(isFixed), ...draw(others, 1)]
+  const lists = [...all.filter(isFixed), ...shuffled(others).slice(0, 1)]
     .map((list) => ({ ...list, name: `lists-${list.name}` }))
     .filter(isSelected);
   if (pairs.length + lists.length === 0) throw new Error(`SKEIN_PARALLEL_ONLY=${only} selects nothing: use pairs or lists`);
-  if (lists.length > 0 && resolver === undefined) throw new Error('set SKEIN_PARALLEL_RESOLVER, or SKEIN_PARALLEL_ONLY=pairs');
 
   const program = compiled();
-  const folder = resolve(process.env.SKEIN_PARALLEL_RESULTS ?? join(set, 'results'));
-  mkdirSync(folder, { recursive: true });
-  const integrateAll = async (
-    work: readonly FeatureList[],
-    model: string | null,
-    concurrency: number,
-  ): Promise<Integration[]> => {
-    const results: Integration[] = [];
-    const waiting = work.values();
-    const worker = async (): Promise<void> => {
-      for (const list of waiting) {
-        const file = join(folder, `${list.name}.json`);
-        if (!existsSync(file)) writeFileSync(file, JSON.stringify(await integrate(program, list, model)));
-        const result = JSON.parse(readFileSync(file, 'utf8')) as Integration;
-        const { unattended, approvals, approved } = result;
-        console.log(`${list.name}: ${formatBranch(unattended)}; after ${approvals.length} approvals: ${formatBranch(approved)}`);
-        results.push(result);
-      }
-    };
-    await Promise.all(Array.from({ length: concurrency }, worker));
-    return results;
-  };
+  const integrateAll = (work: readonly FeatureList[], hasModel: boolean, concurrency: number): Promise<Integration[]> =>
+    forEachList(work, concurrency, (list) =>
+      integrate({ program, list, hasModel, firstAttempt: (id) => ({ patches: publishedPatches(list, id), message: '' }) }),
+    );
   return [
-    ...(pairs.length === 0 ? [] : measurePairs(await integrateAll(pairs, null, PAIRS_PER_CORE * availableParallelism()))),
+    ...(pairs.length === 0 ? [] : measurePairs(await integrateAll(pairs, false, PAIRS_PER_CORE * availableParallelism()))),
     // A list mostly waits for the model, so all run at once.
-    ...(lists.length === 0 ? [] : measureLists(await integrateAll(lists, resolver ?? null, lists.length))),
+    ...(lists.length === 0 ? [] : measureLists(await integrateAll(lists, true, lists.length))),
   ];
 }
 
@@ -78,17 +57,7 @@ function allPairs(list: FeatureList): FeatureList[] {
   );
 }
 
-function draw(lists: readonly FeatureList[], count: number): FeatureList[] {
-  const rank = ({ name }: FeatureList): number => createHash('sha256').update(`${SEED}/${name}`).digest().readUInt32BE();
-  return lists.toSorted((a, b) => rank(a) - rank(b)).slice(0, count);
-}
-
-function formatBranch({ ready, failing, furtherCalls }: SkeinBranch): string {
-  return `${ready.length} ready, ${failing.length} failing, ${furtherCalls.length} further calls`;
-}
-
 function measurePairs(results: readonly Integration[]): Measurement[] {
-  const isFinished = ({ ready, failing }: Branch): boolean => ready.length === 2 && failing.length === 0;
   const needsNoModel = (branch: SkeinBranch): boolean => isFinished(branch) && branch.furtherCalls.length === 0;
   const percent = (counts: (result: Integration) => boolean): number => (100 * results.filter(counts).length) / results.length;
   const baseline = { name: 'git merge', samples: [percent(({ git }) => isFinished(git))] };
@@ -134,7 +103,7 @@ function measureLists(results: readonly Integration[]): Measurement[] {
       better: 'higher',
       samples: [percentReady('unattended')],
       baseline,
-      target: { value: 85 },
+      target: { value: 90 },
     },
     count('features held for review', ({ unattended }) => unattended.tasks.filter(({ state }) => state === 'held')),
     count('approvals', ({ approvals }) => approvals),

@@ -1,21 +1,18 @@
 /**
  * The agent that Skein starts, with the URL of the benchmark's server and the prompt as its arguments. The sandbox lets it write
- * only to its checkout, so the server keeps the record of its calls and says which shell line to run.
+ * only to its checkout, so the server does the work and keeps the records.
  */
-import { execFileSync, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import type { AgentCall } from './agent-server.ts';
+import { type IncomingMessage, request } from 'node:http';
+import { text } from 'node:stream/consumers';
+import type { AgentCall } from './session.ts';
 
 const [url = '', prompt = ''] = process.argv.slice(2);
-const { SKEIN_TASK_FILE = '', PATH, HOME } = process.env;
-const task = JSON.parse(readFileSync(SKEIN_TASK_FILE, 'utf8')) as { id: string };
-const tree = execFileSync('git', ['rev-parse', 'HEAD^{tree}'], { encoding: 'utf8' }).trim();
+const task = JSON.parse(readFileSync(process.env.SKEIN_TASK_FILE ?? '', 'utf8')) as { id: string };
+const call: AgentCall = { task: task.id, checkout: process.cwd(), prompt };
 
-const call: AgentCall = { feature: task.id, tree, prompt };
-const response = await fetch(url, { method: 'POST', body: JSON.stringify(call) });
-const { status } = spawnSync('sh', ['-c', await response.text()], {
-  input: prompt,
-  env: { PATH, HOME },
-  stdio: ['pipe', 'inherit', 'inherit'],
-});
-process.exitCode = status ?? 1;
+// `fetch` would give up after five minutes.
+const [response] = (await once(request(url, { method: 'POST' }).end(JSON.stringify(call)), 'response')) as [IncomingMessage];
+process.stdout.write(await text(response));
+process.exitCode = response.statusCode === 200 ? 0 : 1;

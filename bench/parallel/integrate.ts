@@ -1,16 +1,21 @@
 /** Puts the features of a list on one branch, once with Skein and once with plain `git merge`, and judges both results. */
-import { spawn } from 'node:child_process';
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { text as readText } from 'node:stream/consumers';
-import type { RunSummary } from '../../src/surfaces/shared/schema.ts';
-import { git, temporary } from '../../tools/bench/repositories.ts';
-import { type AgentCall, startAgentServer } from './agent-server.ts';
-import { failingFeatures, type FeatureList } from './feature-lists.ts';
+import type { RunEvent, RunSummary } from '../../src/surfaces/shared/schema.ts';
+import { git } from '../../tools/bench/repositories.ts';
+import { commitPatches, failingFeatures, type FeatureList, readTask } from './feature-lists.ts';
+import { type Attempt, baseTree, laterCallKey, recorded, replay } from './recordings.ts';
+import { readFolders, stored } from './results.ts';
+import { type AgentCall, type Session, type Setup, withSession } from './session.ts';
 
 type Task = RunSummary['tasks'][number];
-/** Runs a command of the CLI in the list's repository, and returns its JSON document. */
-type Skein = (...args: string[]) => Promise<unknown>;
+
+export interface Work {
+  readonly program: string;
+  readonly list: FeatureList;
+  readonly firstAttempt: (feature: string) => Attempt | Promise<Attempt>;
+  /** Without a model, every call after a feature's first fails. */
+  readonly hasModel: boolean;
+}
 
 export interface Branch {
   readonly ready: readonly string[];
@@ -19,7 +24,7 @@ export interface Branch {
 }
 
 export interface SkeinBranch extends Branch {
-  /** The calls so far after each feature's first, as the agent itself reported them. Their prompts say what was sent back. */
+  /** The calls so far after each feature's first. Their prompts say what was sent back. */
   readonly furtherCalls: readonly AgentCall[];
   readonly tasks: readonly Task[];
   /** From the base to the branch. */
@@ -42,59 +47,84 @@ export interface Integration {
 
 /** Ends the benchmark if approving a feature never releases it. */
 const MAX_APPROVALS_PER_FEATURE = 10;
+const SETTLED_STATES: ReadonlySet<string> = new Set<Task['state']>(['landed', 'held', 'needs-input', 'open', 'failed']);
 
-/** `resolver` is a shell line that gets Skein's prompt on stdin. If it is null, every call after a feature's first fails. */
-export async function integrate(program: string, list: FeatureList, resolver: string | null): Promise<Integration> {
-  const home = temporary('parallel');
-  const agent = await startAgentServer(list, resolver);
-  try {
-    const top = join(home, 'repository');
-    git(home, 'clone', join(list.folder, 'tree'), top);
-    git(top, 'remote', 'remove', 'origin');
-    const skein: Skein = (...args) => runCommand([program, ...args], top, join(home, 'cache'));
+/** Returns the stored result if there is one, and prints it. */
+export async function integrate(work: Work): Promise<Integration> {
+  const result = await stored(join(readFolders().results, `${work.list.name}.json`), () => integrateAnew(work));
+  const { unattended, approvals, approved } = result;
+  console.log(`${work.list.name}: ${formatBranch(unattended)}; after ${approvals.length} approvals: ${formatBranch(approved)}`);
+  return result;
+}
 
-    const taskFile = join(home, 'tasks.json');
-    writeFileSync(taskFile, JSON.stringify(list.features.map((id) => readTask(list, id))));
-    const flags = [`--agent=${agent.command}`, `--check=${list.check}`, `--max-agents=${list.features.length}`];
-    const run = (await skein('run', taskFile, ...flags)) as RunSummary;
-    if (run.sandbox !== 'full') throw new Error(`${list.name}: the sandbox is "${run.sandbox}": see skein doctor`);
-    const stray = list.features.find((id) => agent.firstCalls.get(id)?.tree !== run.base.tree);
-    if (stray !== undefined) throw new Error(`${list.name}: ${stray} did not start on the base: ${JSON.stringify(run)}`);
+/** Whether both features of a pair are ready and pass their published tests. */
+export function isFinished({ ready, failing }: Branch): boolean {
+  return ready.length === 2 && failing.length === 0;
+}
+
+function formatBranch({ ready, failing, furtherCalls }: SkeinBranch): string {
+  return `${ready.length} ready, ${failing.length} failing, ${furtherCalls.length} further calls`;
+}
+
+function integrateAnew(work: Work): Promise<Integration> {
+  const { program, list } = work;
+  const { agent, onEvent, furtherCalls } = orderedAgent(work);
+  const setup = { program, list, tasks: list.features.map((id) => readTask(list, id)), agent, onEvent };
+  return withSession(setup, async (session) => {
+    const { top } = session;
+    const run = await session.run();
+    if (run.sandbox !== 'full') throw new Error(`the sandbox is "${run.sandbox}": see skein doctor`);
+    if (run.reason !== 'done') throw new Error(`the run ended early: ${JSON.stringify(run)}`);
 
     // Judging overwrites the checkout, so it gets its own.
-    const judged = join(home, 'judged');
+    const judged = join(top, '../judged');
     git(top, 'clone', '--shared', '.', judged);
     const judge = async ({ tasks, tip }: RunSummary): Promise<SkeinBranch> => {
       const ready = tasks.filter(({ state }) => state === 'landed').map(({ id }) => id);
       const failing = await failingFeatures(list, judged, tip.commit, ready);
-      return { ready, failing, furtherCalls: [...agent.furtherCalls], tasks, diff: git(top, 'diff', 'main', tip.commit) };
+      return { ready, failing, furtherCalls: [...furtherCalls], tasks, diff: git(top, 'diff', 'main', tip.commit) };
     };
     const unattended = await judge(run);
-    const { approvals, summary } = await approveAll(skein, run);
+    const { approvals, summary } = await approveAll(session, run);
     const approved = approvals.length === 0 ? unattended : await judge(summary);
-    return { unattended, approvals, approved, git: await mergeWithGit(list, judged) };
-  } finally {
-    agent.close();
-    rmSync(home, { recursive: true, force: true });
-  }
+    return { unattended, approvals, approved, git: await mergeWithGit(work, judged) };
+  });
 }
 
-function readTask(list: FeatureList, id: string): { id: string; title: string; text: string } {
-  const [heading = '', ...lines] = readFileSync(join(list.folder, id, 'feature.md'), 'utf8').split('\n');
-  const title = heading.replaceAll('*', '').replace(/^\w+: /, '');
-  return { id, title: title.trim(), text: lines.join('\n').trim() };
-}
+/**
+ * All first attempts start on the base, and each finishes when the task before it has settled. Every run therefore has the same
+ * conflicts, and finds their recordings.
+ */
+function orderedAgent({
+  list,
+  firstAttempt,
+  hasModel,
+}: Work): Required<Pick<Setup, 'agent' | 'onEvent'>> & { furtherCalls: AgentCall[] } {
+  const started = new Set<string>();
+  const furtherCalls: AgentCall[] = [];
+  const turns = list.features.map(() => Promise.withResolvers<void>());
 
-async function runCommand(argv: readonly string[], cwd: string, cache: string): Promise<unknown> {
-  const env = { PATH: process.env.PATH, HOME: process.env.HOME, SKEIN_CACHE: cache, GIT_CONFIG_GLOBAL: '/dev/null' };
-  const child = spawn(process.execPath, argv, { cwd, env, stdio: ['ignore', 'pipe', 'pipe'] });
-  const [stdout, stderr] = await Promise.all([readText(child.stdout), readText(child.stderr)]);
-  if (stdout === '' || stdout.includes('"skein.problem.v1"')) throw new Error(`skein ${argv[1]} failed: ${stdout}${stderr}`);
-  return JSON.parse(stdout);
+  const agent: Setup['agent'] = async (call, signal) => {
+    const { task, checkout } = call;
+    if (started.has(task)) {
+      furtherCalls.push(call);
+      return hasModel ? replay(list, checkout, await recorded(list, laterCallKey(list, call), call, signal)) : null;
+    }
+
+    if (git(checkout, 'rev-parse', 'HEAD^{tree}') !== baseTree(list)) throw new Error(`${task} did not start on the base`);
+    started.add(task);
+    if (started.size === list.features.length) turns[0]?.resolve();
+    await turns[list.features.indexOf(task)]?.promise;
+    return replay(list, checkout, await firstAttempt(task));
+  };
+  const onEvent = (event: RunEvent): void => {
+    if (event.type === 'task' && SETTLED_STATES.has(event.state)) turns[list.features.indexOf(event.task) + 1]?.resolve();
+  };
+  return { agent, onEvent, furtherCalls };
 }
 
 /** Approves one held feature at a time, as a person who accepts every change would. */
-async function approveAll(skein: Skein, run: RunSummary): Promise<{ approvals: Approval[]; summary: RunSummary }> {
+async function approveAll(session: Session, run: RunSummary): Promise<{ approvals: Approval[]; summary: RunSummary }> {
   const approvals: Approval[] = [];
   let summary = run;
   for (;;) {
@@ -105,19 +135,17 @@ async function approveAll(skein: Skein, run: RunSummary): Promise<{ approvals: A
     }
 
     approvals.push({ feature: held.id, reasons: held.needsReview });
-    await skein('approve', run.run, held.id);
-    summary = (await skein('runs', 'show', run.run)) as RunSummary;
+    await session.skein('approve', run.run, held.id);
+    summary = (await session.skein('runs', 'show', run.run)) as RunSummary;
   }
 }
 
 /** Merges the features in order, and leaves out each one that conflicts. */
-async function mergeWithGit(list: FeatureList, top: string): Promise<Branch> {
+async function mergeWithGit({ list, firstAttempt }: Work, top: string): Promise<Branch> {
   const ready: string[] = [];
   let tip = 'main';
   for (const feature of list.features) {
-    git(top, 'checkout', '--force', '--detach', 'main');
-    git(top, 'apply', '--index', join(list.folder, feature, 'feature.patch'), join(list.folder, feature, 'tests.patch'));
-    git(top, 'commit', '-m', feature);
+    commitPatches(top, (await firstAttempt(feature)).patches);
     try {
       git(top, 'merge', '--no-edit', tip);
       tip = git(top, 'rev-parse', 'HEAD');
