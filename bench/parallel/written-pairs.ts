@@ -23,7 +23,7 @@ export async function drawPairs(): Promise<{ pairs: FeatureList[]; invalid: stri
   const lists = readFeatureLists(readFolders().set, ['chi', 'dirty-equals', 'pillow', 'react-hook-form']);
   const validated = await forEachList(lists, availableParallelism(), async (list) => ({
     list,
-    invalid: await stored(join(list.folder, 'invalid.json'), () => invalidFeatures(list)),
+    invalid: await invalidFeatures(list),
   }));
   const pairs = validated.flatMap(({ list, invalid }) => {
     const valid = list.features.filter((id) => !invalid.includes(id));
@@ -61,15 +61,18 @@ export async function failingWithOneAgent(program: string, pair: FeatureList): P
   return judge(pair, task, pair.features);
 }
 
-function invalidFeatures(list: FeatureList): Promise<string[]> {
-  return withClone(list, async (top) => {
-    const failingOnBase = await failingFeatures(list, top, 'main', list.features);
-    const invalid = list.features.filter((id) => !failingOnBase.includes(id));
-    for (const id of failingOnBase) {
-      invalid.push(...(await failingFeatures(list, top, commitPatches(top, publishedPatches(list, id)), [id])));
-    }
-    return invalid;
-  });
+async function invalidFeatures(list: FeatureList): Promise<string[]> {
+  const invalid: string[] = [];
+  for (const id of list.features) {
+    const isValid = await stored(join(list.folder, id, 'valid.json'), () =>
+      withClone(list, async (top) => {
+        const fails = async (commit: string): Promise<boolean> => (await failingFeatures(list, top, commit, [id])).length > 0;
+        return (await fails('main')) && !(await fails(commitPatches(top, publishedPatches(list, id))));
+      }),
+    );
+    if (!isValid) invalid.push(id);
+  }
+  return invalid;
 }
 
 /** Starts a run for its prompts and checkouts, and stops it as soon as every task's first attempt is recorded. */
