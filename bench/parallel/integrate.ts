@@ -74,7 +74,7 @@ function integrateAnew(work: Work): Promise<Integration> {
     const { top } = session;
     const run = await session.run();
     if (run.sandbox !== 'full') throw new Error(`the sandbox is "${run.sandbox}": see skein doctor`);
-    if (run.reason !== 'done') throw new Error(`the run ended early: ${JSON.stringify(run)}`);
+    if (!['done', 'review', 'input'].includes(run.reason)) throw new Error(`the run ended early: ${JSON.stringify(run)}`);
 
     // Judging overwrites the checkout, so it gets its own.
     const judged = join(top, '../judged');
