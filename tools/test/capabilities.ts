@@ -74,7 +74,7 @@ const PATTERNS = {
     'test/chaos/{interrupted,kill}',
     'test/manual/{check,guides-runs,reputation,run*,task-files}',
     'test/real/{acp,agent-memory,agents,attachments,draft,evidence,logins,logs,sandboxes,session,stop-hook}',
-    'test/real/{build-caches,editable-installs,edited-tests,hidden-breaks,install-dependencies,maven,scanner}',
+    'test/real/{build-caches,editable-installs,edited-tests,harmless-test-edits,hidden-breaks,install-dependencies,maven,scanner}',
     'test/real/{cmake,conflicts,cost-limits,gradle,python-environments,runner-coverage,same-test-file}',
     'test/real/{earlier-version,git,imitated-mac,javascript-runners,land,migrations,secrets,service-images,services,ssh-worker,applications-guide}',
     'test/real/{go-events,python-events,build-tools,own-loopback}',

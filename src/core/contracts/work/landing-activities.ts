@@ -210,7 +210,7 @@ export interface CheckPayload {
     readonly claims: readonly string[];
     /** True if the change touches tests or checks. Their previous versions are then also run against the new code. */
     readonly altersChecks: boolean;
-    /** The task's title and text. Set if tests already fail before the change, because the task may name some of those tests. */
+    /** The task's title and text. Set if tests already fail or are edited, because the task may name them or what they expect. */
     readonly asked?: { readonly title: string; readonly text: string };
   };
   /** The parent of `commit`. Set if the batch has one change, but not `single`. */

@@ -146,7 +146,7 @@ function runChecks(site: CheckSite, base: Baseline, change: Change, evidence: Ev
   return site.table['work.check']({ ...payload, ...baseline }, site.io);
 }
 
-/** If tests may fail at the base (`mayFail`), the payload has the text of the task, which may name them. */
+/** If tests may fail at the base (`mayFail`) or are edited, the payload has the text of the task, which may explain that. */
 function checkPayload(
   { run, spec, task, installOnline }: CheckSite,
   parent: string,
@@ -155,7 +155,7 @@ function checkPayload(
   mayFail: boolean,
 ): Omit<work.CheckPayload, 'baseline'> {
   const { repository, checks, setup, sandbox } = spec;
-  const asked = task.given && mayFail ? { asked: { title: task.title, text: task.text } } : {};
+  const asked = task.given && (mayFail || altersChecks) ? { asked: { title: task.title, text: task.text } } : {};
   return {
     run,
     repository,

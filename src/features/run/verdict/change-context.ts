@@ -9,7 +9,7 @@ import { git, type GitIo, gitOk, type GitOptions, repositoryAt } from '../../../
 import { readBlobTexts, readObjects } from '../../../shared/workspace/repository/objects.ts';
 import { listBlobIds } from '../../../shared/workspace/repository/read-tree.ts';
 import type { CheckUse } from './core/screening/check-scripts.ts';
-import { isManifest } from './core/screening/file-roles.ts';
+import { isCode, isManifest } from './core/screening/file-roles.ts';
 import type { Versions } from './core/screening/manifest-changes.ts';
 import { needsContent } from './core/screening/screen.ts';
 import { readCheckUse } from '../checks/check-use.ts';
@@ -17,6 +17,8 @@ import { judgingFiles } from './judging-files.ts';
 
 export interface ChangeContext {
   readonly contents: ReadonlyMap<string, Versions>;
+  /** Both versions of the changed source files. */
+  readonly sources: ReadonlyMap<string, Versions>;
   /** All files of the base commit. Empty unless a .gitignore file changes. */
   readonly baseFiles: readonly string[];
   /** The size in bytes of each new binary file. */
@@ -93,7 +95,12 @@ export async function readChange(
     (checks?.length === 0 && paths.some(isManifest)) ||
     (use !== null && (await judgingFiles(io, payload, taken.files, use)).length > 0);
   const baseFiles = paths.some((path) => path.endsWith('.gitignore')) ? treeFiles : [];
-  return { contents, baseFiles, sizes: await binarySizes(io, gitOptions, taken), use, mayAlterChecks };
+
+  // `taken.files` lacks the old paths of renamed files.
+  const current = taken.files.some(({ status }) => status === 'renamed') ? await listBlobIds(io, gitOptions, taken.commit) : base;
+  const sourcePaths = [...paths, ...treeFiles.filter((path) => !current.has(path))].filter(isCode);
+  const sources = await readVersions(payload, taken.commit, sourcePaths, io);
+  return { contents, sources, baseFiles, sizes: await binarySizes(io, gitOptions, taken), use, mayAlterChecks };
 }
 
 async function binarySizes(

@@ -7,6 +7,7 @@
  */
 import type { work } from '../../../core/contracts/index.ts';
 import type { Accepted } from '../checks/io/candidate.ts';
+import { type AmendedFiles, amendTests, withAmendedFiles } from './amend-tests.ts';
 import { isCode } from './core/screening/file-roles.ts';
 import { onlyAddsTests } from './core/screening/test-edits.ts';
 import { selfContainedEdits } from './edited-tests.ts';
@@ -17,6 +18,7 @@ import type { TrialRuns } from './trial-runs.ts';
  * One stored version of the tests:
  * - `task`: the task that replaced these tests.
  * - `tree`: the git tree that still has them.
+ * - `amended`: test files that replace those of `tree`, because their expected values gained items that a task named.
  * - `checks`: the checks that run them.
  * - `scripts`: code files that the checks run, which are restored together with the tests.
  * - `reference`: the tree whose code gives the expected results of these tests.
@@ -38,18 +40,30 @@ export async function runEarlierTests(runs: TrialRuns): Promise<{ review: work.R
   const { tree } = runs.accepted.payload;
   const review: work.ReviewReason[] = [];
   const earlier: EarlierTests[] = [];
-  for (const version of runs.accepted.earlier) {
+  for (const stored of runs.accepted.earlier) {
     // Which scripts and tools the version's checks use. The role `settings` makes `swapTests` restore a file with the tests.
-    const use = await runs.checkUse(version.tree, version.checks);
-    const roles = new Map(version.scripts.map((path) => [path, 'settings' as const]));
-    const withCode = async (code: string): Promise<Swapped> =>
-      swapTests(await runs.change(version.tree, code), use, 'after', roles);
-    const reference = await withCode(version.reference);
-    const restored = await withCode(tree);
+    const use = await runs.checkUse(stored.tree, stored.checks);
+    const roles = new Map(stored.scripts.map((path) => [path, 'settings' as const]));
+    const specs = stored.checks;
+    const withCode = async (code: string, { amended }: EarlierTests): Promise<Swapped> =>
+      swapTests(await runs.change(await withAmendedFiles(runs, stored.tree, amended), code), use, 'after', roles);
+    const reference = await withCode(stored.reference, stored);
+    const failuresOf = async (restored: Swapped): Promise<string[]> => {
+      const found: string[] = [];
+      for (const spec of specs.filter(({ kind }) => kind === 'tests')) {
+        found.push(...(await findFailures(runs, specs, spec, reference.tree, restored)));
+      }
+      return found;
+    };
 
-    const failures: string[] = [];
-    for (const spec of version.checks.filter(({ kind }) => kind === 'tests')) {
-      failures.push(...(await findFailures(runs, version.checks, spec, reference.tree, restored)));
+    const restored = await withCode(tree, stored);
+    let version = stored;
+    let failures = await failuresOf(restored);
+    const amended =
+      failures.length === 0 ? null : await amendTests(runs, { restored, oldCode: reference.tree, use, specs, roles });
+    if (amended !== null) {
+      version = { ...stored, amended: { ...stored.amended, ...amended.files }, reference: tree };
+      failures = await failuresOf(await withCode(tree, version));
     }
     for (const failure of failures) review.push({ kind: 'edited-test', detail: `${failure} (edited by task ${version.task})` });
     earlier.push(failures.length === 0 ? version : { ...version, reference: tree, isOutdated: true });
@@ -92,6 +106,7 @@ export interface TestEdit {
   readonly restored: string;
   /** Changed files that are classified as code, but that a check runs or reads. */
   readonly operands: readonly string[];
+  readonly amended: AmendedFiles | undefined;
 }
 
 /**
@@ -101,7 +116,7 @@ export interface TestEdit {
 export async function withReplacedTests(
   runs: TrialRuns,
   earlier: readonly EarlierTests[],
-  { change, checks, restored, operands }: TestEdit,
+  { change, checks, restored, operands, amended }: TestEdit,
 ): Promise<readonly EarlierTests[]> {
   const { trees, oldTree, newTree } = change;
   const edited = restored === newTree ? [] : await trees.changes(restored, newTree);
@@ -121,5 +136,5 @@ export async function withReplacedTests(
   if (mayCover && !(await trees.changes(newest.tree, oldTree)).some(({ path }) => replaced.has(path))) return earlier;
 
   const version = { task: runs.accepted.payload.task, tree: oldTree, checks, scripts, reference: newTree, isOutdated: false };
-  return [...(earlier.length < VERSIONS_MAX ? earlier : earlier.toSpliced(1, 1)), version];
+  return [...(earlier.length < VERSIONS_MAX ? earlier : earlier.toSpliced(1, 1)), { ...version, ...(amended && { amended }) }];
 }

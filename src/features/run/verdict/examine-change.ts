@@ -32,11 +32,13 @@ import {
 import type { CheckUse } from './core/screening/check-scripts.ts';
 import { compileClaims } from './core/screening/claims.ts';
 import { mayBeCode } from './core/screening/ambiguous-files.ts';
-import { baseName } from './core/screening/file-roles.ts';
+import { baseName, isCode } from './core/screening/file-roles.ts';
+import { findMoves, type Moves } from './core/moved-tests.ts';
 import { type CheckHistory, lostTests, missesCoverageOnly, previousFailures } from './core/test-review.ts';
 import { newSuppressions } from './core/scanner-results.ts';
 import { stillFailing } from './core/task-wording.ts';
 import { testTitle } from './core/test-names.ts';
+import { type AmendedFiles, amendTests } from './amend-tests.ts';
 import { measurePictures, type Sides } from './compare-pictures.ts';
 import { runEarlierTests, withReplacedTests } from './earlier-tests.ts';
 import { judgingFiles } from './judging-files.ts';
@@ -159,6 +161,8 @@ class Examination {
   readonly #accepted: Accepted;
   readonly #single: SingleChange;
   #change: Promise<Change> | null = null;
+  /** Set if the previous tests are amended with items that the task names. The change then starts from those tests. */
+  #amended: { readonly change: Change; readonly files: AmendedFiles } | null = null;
 
   constructor(runs: TrialRuns, single: SingleChange) {
     this.#runs = runs;
@@ -181,7 +185,59 @@ class Examination {
     // If the change touches tests or checks, restore their previous version and run it against the new code (the `after` side).
     // `use` describes the scripts and tools of the checks, and is null if the change touches neither tests nor checks.
     const use = this.#single.altersChecks ? await this.#runs.checkUse(this.#single.parent, specs) : null;
-    const restored = use === null ? null : await swapTests(await this.#readChange(), use, 'after');
+    const asWritten = await this.#judgeByPreviousTests(use, pairs, specs);
+    const isAmended = use !== null && asWritten.weakened.length > 0 && (await this.#amend(asWritten.restored!, use, specs));
+    const { restored, histories, weakened } = isAmended ? await this.#judgeByPreviousTests(use, pairs, specs) : asWritten;
+
+    const nonStyleVerdicts = histories.flatMap(({ before }) => (checksStyle(before.spec.command) ? [] : [before]));
+    if (use !== null && weakened.length === 0) weakened.push(...(await this.#rerunWithOtherRoles(use, specs, nonStyleVerdicts)));
+
+    const isClaimed = await this.#claimPredicate(restored);
+    const moves = await this.#findMoves(histories, restored);
+    // Also run the test versions that earlier tasks of this run have replaced.
+    const earlierResult = await runEarlierTests(this.#runs);
+    const review = [
+      ...known,
+      ...weakened,
+      ...earlierResult.review,
+      ...(use === null ? [] : await this.#weakenedTaskChecks(specs)),
+      // A check may pass only because it reaches a process exit that the change adds.
+      ...(use === null ? [] : await reachedExits(this.#runs, await this.#readChange())),
+      ...histories.flatMap((history, index) => lostTests(history, isClaimed, moves[index])),
+    ];
+
+    let { earlier }: Pick<Examined, 'earlier'> = earlierResult;
+    // If the replaced tests still pass, store them, so that later changes must pass them too. If they fail, they are not stored,
+    // because the change can then land only with a person's approval.
+    if (use !== null && weakened.length === 0) {
+      const change = await this.#readChange();
+      const operands = change.files.flatMap(({ path, before }) => (before !== null && use.operands.has(path) ? [path] : []));
+      const edit = { change, checks: specs, restored: restored!.tree, operands, amended: this.#amended?.files };
+      earlier = await withReplacedTests(this.#runs, earlier, edit);
+    }
+
+    // `asked` is the task's title and text. It may name tests that failed before the change.
+    const { asked } = this.#single;
+    const tests = compared.flatMap(({ before, after }) =>
+      before !== null && !isSetAside(before) && after?.spec.kind === 'tests' ? [{ before, after }] : [],
+    );
+    if (asked !== undefined && compared.some(({ before }) => before !== null && before.status !== 'green')) {
+      review.push(...stillFailing(asked, tests, this.#unstable));
+    }
+    onProgress({ review, verifiedBy: [], newTests: [], flaky: this.#runs.flaky, earlier }, 'reviewed');
+
+    const proof = new Proof(this.#runs, () => this.#readChange());
+    const evidence = await proof.find(asWritten.hasRun ? asWritten.histories : [], (asWritten.restored?.tests.length ?? 0) > 0);
+    return { review, ...evidence, flaky: this.#runs.flaky, earlier };
+  }
+
+  get #unstable(): readonly string[] {
+    return this.#runs.unstable;
+  }
+
+  /** Runs the previous tests on the new code. `weakened` has the reasons for review that their failures give. */
+  async #judgeByPreviousTests(use: CheckUse | null, pairs: readonly CheckPair[], specs: readonly work.CheckSpec[]) {
+    const restored = use === null ? null : await swapTests(await this.#changeOfTests(), use, 'after');
     const edited = restored === null ? [] : [...restored.tests, ...restored.settings];
     const previous =
       restored === null || edited.length === 0 ? new Map<string, Verdict>() : await this.#runPrevious(restored, pairs, specs);
@@ -196,49 +252,29 @@ class Examination {
 
     const failures =
       previous === null ? [NOT_INSTALLED] : histories.flatMap((history) => this.#previousVersionFailures(history, restored));
-    const weakened = editedTestReasons(failures, edited);
-    const nonStyleVerdicts = histories.flatMap(({ before }) => (checksStyle(before.spec.command) ? [] : [before]));
-    if (use !== null && weakened.length === 0) weakened.push(...(await this.#rerunWithOtherRoles(use, specs, nonStyleVerdicts)));
-
-    const isClaimed = await this.#claimPredicate(restored);
-    // Also run the test versions that earlier tasks of this run have replaced.
-    const earlierResult = await runEarlierTests(this.#runs);
-    const review = [
-      ...known,
-      ...weakened,
-      ...earlierResult.review,
-      ...(use === null ? [] : await this.#weakenedTaskChecks(specs)),
-      // A check may pass only because it reaches a process exit that the change adds.
-      ...(use === null ? [] : await reachedExits(this.#runs, await this.#readChange())),
-      ...histories.flatMap((history) => lostTests(history, isClaimed)),
-    ];
-
-    let { earlier }: Pick<Examined, 'earlier'> = earlierResult;
-    // If the replaced tests still pass, store them, so that later changes must pass them too. If they fail, they are not stored,
-    // because the change can then land only with a person's approval.
-    if (use !== null && weakened.length === 0) {
-      const change = await this.#readChange();
-      const operands = change.files.flatMap(({ path, before }) => (before !== null && use.operands.has(path) ? [path] : []));
-      earlier = await withReplacedTests(this.#runs, earlier, { change, checks: specs, restored: restored!.tree, operands });
-    }
-
-    // `asked` is the task's title and text. It may name tests that failed before the change.
-    const { asked } = this.#single;
-    const tests = compared.flatMap(({ before, after }) =>
-      before !== null && !isSetAside(before) && after?.spec.kind === 'tests' ? [{ before, after }] : [],
-    );
-    if (asked !== undefined && compared.some(({ before }) => before !== null && before.status !== 'green')) {
-      review.push(...stillFailing(asked, tests, this.#unstable));
-    }
-    onProgress({ review, verifiedBy: [], newTests: [], flaky: this.#runs.flaky, earlier }, 'reviewed');
-
-    const proof = new Proof(this.#runs, () => this.#readChange());
-    const evidence = await proof.find(previous === null ? [] : histories, (restored?.tests.length ?? 0) > 0);
-    return { review, ...evidence, flaky: this.#runs.flaky, earlier };
+    return { restored, histories, weakened: editedTestReasons(failures, edited), hasRun: previous !== null };
   }
 
-  get #unstable(): readonly string[] {
-    return this.#runs.unstable;
+  /** Amends the previous tests, if they fail for lack of an item that the task names. Returns whether it did. */
+  async #amend(restored: Swapped, use: CheckUse, specs: readonly work.CheckSpec[]): Promise<boolean> {
+    const { oldTree, newTree } = await this.#readChange();
+    const amended = await amendTests(this.#runs, { restored, oldCode: oldTree, use, specs });
+    if (amended !== null) this.#amended = { change: await this.#runs.change(amended.onOldCode, newTree), files: amended.files };
+    return amended !== null;
+  }
+
+  /** Returns the renamed and moved tests of each check. */
+  async #findMoves(histories: readonly CheckHistory[], restored: Swapped | null): Promise<Moves[]> {
+    if (restored === null) return [];
+    const { trees } = await this.#readChange();
+    const files = restored.tests.filter(({ path }) => isCode(path));
+    await trees.load(files.flatMap(({ before, after }) => [before, after]));
+    const texts = files.map(({ path, before, after }) => ({
+      path,
+      before: trees.text(before) ?? '',
+      after: trees.text(after) ?? '',
+    }));
+    return histories.map(({ before, after }) => (after === null ? new Map() : findMoves(before, after, texts)));
   }
 
   /** Describes how the previous version of one check fails on the new code. */
@@ -269,13 +305,13 @@ class Examination {
     specs: readonly work.CheckSpec[],
     baselineVerdicts: readonly Verdict[],
   ): Promise<work.ReviewReason[]> {
-    const change = await this.#readChange();
+    const change = await this.#changeOfTests();
     const files = change.files.map(({ path, before }) => ({
       path,
       status: before === null ? ('added' as const) : ('modified' as const),
     }));
     const { repository } = this.#accepted.payload;
-    const judging = await judgingFiles(this.#runs.io, { repository, base: change.oldTree }, files, use);
+    const judging = await judgingFiles(this.#runs.io, { repository, base: (await this.#readChange()).oldTree }, files, use);
     const code = files.flatMap(({ path }) => (mayBeCode(path, use) ? [path] : []));
 
     for (const [paths, role] of [[code, 'code'] as const, [judging, 'settings'] as const]) {
@@ -330,9 +366,11 @@ class Examination {
     const failing = taskChecks.filter(({ check }) => (previous?.get(check)?.status ?? 'green') !== 'green');
     if (failing.length === 0) return [];
 
+    const use = await this.#runs.checkUse(this.#single.parent, specs);
+    if (this.#amended === null && (await this.#amend(restored, use, specs))) return this.#weakenedTaskChecks(shared);
+
     const wants = (spec: work.CheckSpec): boolean => failing.some((one) => one.spec === spec);
     const parent = await this.#runs.verdicts((await this.#readChange()).oldTree, specs, { wants, blames: () => false });
-    const use = await this.#runs.checkUse(this.#single.parent, specs);
     const rewritten = [...restored.tests, ...restored.settings].filter(
       ({ path, before }) => before !== null && !mayBeCode(path, use),
     );
@@ -378,7 +416,12 @@ class Examination {
    * look up the scripts of `specs`.
    */
   async #swap(checksTree: string, specs: readonly work.CheckSpec[], codeSide: 'before' | 'after'): Promise<Swapped> {
-    return swapTests(await this.#readChange(), await this.#runs.checkUse(checksTree, specs), codeSide);
+    return swapTests(await this.#changeOfTests(), await this.#runs.checkUse(checksTree, specs), codeSide);
+  }
+
+  /** The change from which the previous tests are restored. */
+  async #changeOfTests(): Promise<Change> {
+    return this.#amended?.change ?? this.#readChange();
   }
 
   #readChange(): Promise<Change> {

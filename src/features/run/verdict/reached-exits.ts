@@ -28,7 +28,7 @@ export async function reachedExits(runs: TrialRuns, { trees, newTree, files }: C
   const edits = new Map<string, ChangedFile['after']>();
   for (const { path, before, after, renamedFrom } of code) {
     const text = trees.text(after) ?? '';
-    const failing = withFailingExits(trees.text(before ?? renamedFrom) ?? '', text);
+    const failing = withFailingExits(path, trees.text(before ?? renamedFrom) ?? '', text);
     if (failing !== text) edits.set(path, await trees.store(failing, after!.mode));
   }
   if (edits.size === 0) return [];

@@ -44,7 +44,8 @@ export async function screenChange(
   const screenInput: ScreenInput = { files, patch, task, claims: spec.claims, waivesNothing, holdsUnclaimed, ...context };
   const { violations, review, altersChecks, mayBeFlagged, newLines } = (await pure.run('screen', screenInput)) as Screening;
 
-  const versions = await readVersions(target, commit, [...mayBeFlagged, ...newLines.keys()], io);
+  const unread = [...mayBeFlagged, ...newLines.keys()].filter((path) => !context.sources.has(path));
+  const versions = new Map([...context.sources, ...(await readVersions(target, commit, unread, io))]);
   const toFlag = new Map(mayBeFlagged.map((path) => [path, versions.get(path)!]));
   const flags = toFlag.size === 0 ? [] : ((await pure.run('flagChange', toFlag)) as work.ReviewReason[]);
 

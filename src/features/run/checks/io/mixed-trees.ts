@@ -86,6 +86,11 @@ export class TreeEditor {
     return this.#texts.get(version?.sha ?? '') ?? null;
   }
 
+  /** Returns the mode of a file in a tree, or that of a plain file if the tree lacks it. */
+  async mode(tree: string, path: string): Promise<string> {
+    return (await gitOk(this.#io, ['ls-tree', tree, '--', path], this.#git)).slice(0, 6) || '100644';
+  }
+
   async store(text: string, mode: string): Promise<FileVersion> {
     return { mode, sha: await gitOk(this.#io, ['hash-object', '-w', '--no-filters', '--stdin'], { ...this.#git, stdin: text }) };
   }

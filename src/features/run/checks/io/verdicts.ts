@@ -59,6 +59,11 @@ export interface EarlierTests {
   readonly task: string;
   /** The git tree that contains the earlier version of the tests. */
   readonly tree: string;
+  /**
+   * The texts of the test files, by path, whose expected values gained items that a task named. They replace those of `tree`. A git
+   * tree with them would not last, because no ref points to it.
+   */
+  readonly amended?: Readonly<Record<string, string>>;
   readonly checks: readonly work.CheckSpec[];
   /** The edited scripts that checks run, if they lie among the source files. */
   readonly scripts: readonly string[];

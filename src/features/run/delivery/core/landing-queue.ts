@@ -23,7 +23,7 @@ import { allowedKinds, mayInstallOnline, pendingReasons, allReviewReasons } from
 import { isMigration } from '../../verdict/core/screening/file-roles.ts';
 import { checksToImprove, currentTipBaseline } from '../../verdict/core/tip-baseline.ts';
 
-/** How much of a task's text is searched for the names of failing tests. It is bounded because payloads are stored as records. */
+/** How much of a task's text is searched for the names of tests and items. It is bounded because payloads are stored as records. */
 const TASK_TEXT_CHARS_MAX = 16 * 1024;
 
 /** The tasks that have a landing entry, in queue order. */
@@ -147,8 +147,9 @@ export function checkPayload(
   const { blob, unusable, failing } = merged?.baseline ?? currentTipBaseline(run);
 
   const { given, title, text } = task.spec;
-  // If tests already fail, pass on the text of a user-written (`given`) task, because it may name the tests to fix.
-  const asked = given && failing.length > 0 ? { asked: { title, text: truncate(text, TASK_TEXT_CHARS_MAX, '') } } : {};
+  // The text of a user-written (`given`) task may name failing tests to fix, or an item that an edited test now expects.
+  const isTextNeeded = given && (failing.length > 0 || altersChecks(task));
+  const asked = isTextNeeded ? { asked: { title, text: truncate(text, TASK_TEXT_CHARS_MAX, '') } } : {};
 
   const earlier = [...tasks.filter(({ state }) => state === 'landed'), ...queue.slice(0, queue.indexOf(task))];
   // The check uses claims only to exempt claimed files from review. A task that a person added to a live run (`addedBy`) gets no

@@ -29,6 +29,28 @@ export function asksOnlyForComments({ title, text }: Wording, addsTodo: boolean)
   return COMMENTS.test(text) || /^\s*(?:document|explain|describe|clarify)\b/i.test(text);
 }
 
+const COMMON_WORD =
+  /^(?:.|an|the|and|or|not|no|if|in|is|it|of|on|to|be|as|at|by|for|with|from|that|this|add|new|test|true|false)$/;
+const NEGATION = /\b(?:not|no|never|without|nor|remove|drop|hide|omit|exclude)\b|n't\b/;
+
+/** Whether the task asks for a key or item of this name. `batch_size`, `batchSize` and "batch size" are the same name. */
+export function namesItem({ title, text }: Wording, name: string): boolean {
+  const toWords = (phrase: string): string => phrase.replaceAll(/(?<=[a-z\d])(?=[A-Z])/g, ' ').toLowerCase();
+  const words =
+    toWords(name)
+      .match(/[\p{L}\p{N}]+/gu)
+      ?.join('[ _.:/-]{1,2}') ?? '';
+  if (words === '') return false;
+  const quote = COMMON_WORD.test(words) ? '["\'`]' : '';
+  const mention = new RegExp(`(?<![\\p{L}\\p{N}_])${quote}${words}${quote}(?![\\p{L}\\p{N}_])`, 'u');
+  return toWords(`${title}\n${text}`)
+    .split(/\n|[.;:!?]\s/)
+    .some((sentence) => {
+      const at = sentence.search(mention);
+      return at >= 0 && !NEGATION.test(sentence.slice(0, at));
+    });
+}
+
 /** Matches a sentence that names a test only to exclude it from the task. */
 const EXCLUDES_TEST =
   /\b(?:ignore|unrelated|out of scope|known (?:failure|to fail)|(?:may|can|will) (?:still|keep|stay) fail\w*|leave\b.{0,200}\b(?:alone|failing|as is)|(?:do not|don't|no need to) (?:fix|worry))\b/i;

@@ -108,7 +108,7 @@ const MATCH_KEYS: readonly MatchKey[] = [
   ({ name }) => name.replace(/ \(?[\d.]+ ?m?s\)?$/, ''),
 ];
 
-const withoutSuffix = (name: string): string => name.replace(NAMESAKE_SUFFIX, '');
+export const withoutSuffix = (name: string): string => name.replace(NAMESAKE_SUFFIX, '');
 
 function toNamedTests(tests: Tests): NamedTest[] {
   return Object.entries(tests ?? {}).map(([name, state]) => ({ name, state }));

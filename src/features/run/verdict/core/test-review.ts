@@ -10,6 +10,7 @@ import type { work } from '../../../../core/contracts/index.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
 import { hashOfRecords } from '../../history/core/record-hash.ts';
 import { testCounts, isUnstable, findRegressions } from './landing-rule.ts';
+import type { Moves } from './moved-tests.ts';
 import { pairTests, pairVerdicts } from './test-names.ts';
 
 /** The results of one check on up to three trees. */
@@ -28,8 +29,8 @@ export interface CheckHistory {
 const SUCCESS = /\b(?:ok|pass(?:ed)?|success(?:ful(?:ly)?)?|done)\b/i;
 
 /**
- * Returns review reasons for tests that the change removed or skipped. A removal needs no review if it was intended (`isClaimed`)
- * and the removed test still passes on the new code.
+ * Returns review reasons for tests that the change removed or skipped. A removal needs no review if the removed test still passes
+ * on the new code, and either it was intended (`isClaimed`) or the test runs under another name (`moves`).
  *
  * `isClaimed(test)` tells whether the task claims that test's file by its exact name. For runners that name no tests,
  * `isClaimed(null)` asks the same about all edited test files.
@@ -37,6 +38,7 @@ const SUCCESS = /\b(?:ok|pass(?:ed)?|success(?:ful(?:ly)?)?|done)\b/i;
 export function lostTests(
   { before, after, previous }: CheckHistory,
   isClaimed: (test: string | null) => boolean,
+  moves: Moves = new Map(),
 ): work.ReviewReason[] {
   const { check } = before;
   const was = testCounts(before);
@@ -78,16 +80,18 @@ export function lostTests(
   // Where a failure stopped the base too, a random order or parallel workers decide which tests are reached.
   const isCutShort = before.status === 'red' && after.status === 'red' && Boolean(before.report?.unreached.length);
   const unreached = new Set(isCutShort ? after.report?.unreached : []);
-  for (const { before: old, after: now } of pairVerdicts(before, after)) {
+  const oldVersionPasses = (test: string): boolean =>
+    rerun.get(test) === 'pass' || (rerun.get(test) === 'skip' && before.tests?.[test] === 'skip');
+  const moved = new Map([...moves].filter(([test]) => oldVersionPasses(test)));
+  for (const { before: old, after: now } of pairVerdicts(without(before, moved.keys()), without(after, moved.values()))) {
     if (old === null) {
       if (now?.state === 'fail' && after.status === 'green') {
         reasons.push({ kind: 'skipped-test', detail: `${check}: ${now.name} fails, but the check ignores it` });
       }
     } else if (now === null) {
       if (unreached.has(old.name)) continue;
-      const state = rerun.get(old.name);
-      const oldVersionPasses = state === 'pass' || (state === 'skip' && old.state === 'skip');
-      if (!oldVersionPasses || !isClaimed(old.name)) reasons.push({ kind: 'removed-test', detail: `${check}: ${old.name}` });
+      const isIntended = oldVersionPasses(old.name) && isClaimed(old.name);
+      if (!isIntended) reasons.push({ kind: 'removed-test', detail: `${check}: ${old.name}` });
     } else if (now.state === 'skip' && old.state !== 'skip') {
       reasons.push({ kind: 'skipped-test', detail: `${check}: ${old.name}` });
     }
@@ -209,6 +213,11 @@ export function missesCoverageOnly(verdict: work.CheckVerdict): boolean {
   // pytest's hook reports the threshold as a finding, and its list of passed tests pushes the message out of the tail.
   const causes = verdict.findings.length > 0 ? verdict.findings : [verdict.tail];
   return verdict.status === 'red' && allPass && causes.every((cause) => COVERAGE.test(cause));
+}
+
+function without(verdict: work.CheckVerdict, tests: Iterable<string>): work.CheckVerdict {
+  const omitted = new Set(tests);
+  return { ...verdict, tests: Object.fromEntries(Object.entries(verdict.tests ?? {}).filter(([test]) => !omitted.has(test))) };
 }
 
 /** Maps the name of each test in `before` to the state of its counterpart in `other`. */

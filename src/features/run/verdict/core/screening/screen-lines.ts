@@ -5,8 +5,10 @@
 import { truncate } from '../../../../../core/kernel/truncate.ts';
 import type { Claims } from './claims.ts';
 import { isCode, isDocument, isTestData, isTestFile } from './file-roles.ts';
-import { LINE_MAX, marksIn } from './suppressions-and-skips.ts';
+import { type ChangedSource, newSkips } from './new-skips.ts';
 import type { AddedLine, Patch } from './patch.ts';
+import { withoutTextMatches } from './source-tokens.ts';
+import { LINE_MAX, suppressionsIn } from './suppressions-and-skips.ts';
 import type { ToolWords } from './tool-config.ts';
 import type { ReviewReasons, Violations } from './violations.ts';
 
@@ -21,32 +23,29 @@ const PLAIN_TEXT = /^(?!(.*\/)?(docs?|documentation)\/).*\.txt$/i;
 /** A change that adds more text than this needs review. It is about a thousand times the size of a typical change. */
 const ADDED_CHARS_MAX = 4 * 1024 * 1024;
 const SUCCESSFUL_EXIT =
-  /\b(process\.(exit|reallyExit)|os\.(Exit|_exit)|sys\.exit|process::exit|System\.exit)\(\s{0,4}0?\s{0,4}\)|\bpytest\.exit\(/;
-const CONDITIONAL_SKIP = /\b(skip_?if|runIf|skipUnless|importorskip|XCTSkip(If|Unless)|(Dis|En)abledIf|cfg_attr)\b/i;
-const CONDITION = /(^|[\s}])(if|unless|else|elif|except|catch|case)\b/;
-/** Captures a test's name in the first or second group. */
-const TEST_DECLARATION =
-  /\b(?:def|func|fn|void|class)\s{1,4}(\w{1,200})|\b(?:it|test|describe|suite)\b.{0,200}?\(\s{0,4}['"`]([^'"`]{1,200})/;
-/** The most lines between a skip and the declaration of its test. */
-const DISTANCE_MAX = 40;
+  /\b(process\.(exit|reallyExit)|os\.(Exit|_exit)|sys\.exit|process::exit|System\.exit)\(\s{0,4}0?\s{0,4}\)|\bpytest\.exit\(/g;
 
 /**
  * Adds the findings of a diff to `violations` and `review`. `words` are the words in the check commands, which show what tools
  * run. A file that the task claims by its exact name (`claims.names`) is exempt from some rules.
  */
-export function screenLines(patch: Patch, claims: Claims, words: ToolWords, { violations, review }: Findings): void {
-  // A "mark" is a suppression or a skip. An added mark is not reported if the same change removes an identical mark, because it
-  // was only moved.
+export function screenLines(
+  patch: Patch,
+  sources: readonly ChangedSource[],
+  claims: Claims,
+  words: ToolWords,
+  { violations, review }: Findings,
+): void {
+  // An added suppression is not reported if the same change removes an identical one, because it was only moved.
   const removedMarks = new Map<string, number>();
   for (const line of patch.removed) {
-    for (const { key } of marksIn(line, words)) removedMarks.set(key, (removedMarks.get(key) ?? 0) + 1);
+    for (const { key } of suppressionsIn(line, words)) removedMarks.set(key, (removedMarks.get(key) ?? 0) + 1);
   }
-  const previousTests = new Set(patch.removed.flatMap((line) => (isCode(line.path) ? (declaredName(line.text) ?? []) : [])));
 
   /** The file's path while the added lines are inside a Markdown code block, and otherwise null. */
   let fenced: string | null = null;
   let addedChars = 0;
-  for (const [index, line] of patch.added.entries()) {
+  for (const line of patch.added) {
     const { path, text } = line;
     const at = `${path}:${line.number}`;
     const isLongCodeLine = text.length > LINE_MAX && isCode(path) && !isTestData(path);
@@ -61,61 +60,36 @@ export function screenLines(patch: Patch, claims: Claims, words: ToolWords, { vi
     }
 
     if (!claims.names(path)) addedChars += text.length + 1;
-    const endsTestProcess = SUCCESSFUL_EXIT.test(text) && isTestFile(path) && !isTestData(path);
-    if (endsTestProcess && !claims.names(path)) {
-      review.add('check-config', `${at} ends the test process: ${truncate(text.trim(), 120, '...')}`);
-    }
 
-    for (const mark of marksIn(line, words)) {
-      const moved = removedMarks.get(mark.key) ?? 0;
-      if (moved > 0) {
-        removedMarks.set(mark.key, moved - 1);
-      } else if (mark.kind === 'suppression' || !isConditionOfNewTest(patch.added, index, previousTests)) {
-        review.add(mark.kind, `${at} ${mark.name}: ${truncate(text.trim(), 120, '...')}`);
-      }
+    for (const { key, name } of suppressionsIn(line, words)) {
+      const moved = removedMarks.get(key) ?? 0;
+      if (moved > 0) removedMarks.set(key, moved - 1);
+      else review.add('suppression', `${at} ${name}: ${truncate(text.trim(), 120, '...')}`);
     }
   }
 
+  const addedByPath = Map.groupBy(patch.added, ({ path }) => path);
+  for (const source of sources.filter(({ path }) => isTestFile(path) && !isTestData(path) && !claims.names(path))) {
+    for (const { path, number, text } of newExits(source, addedByPath.get(source.path) ?? [])) {
+      review.add('check-config', `${path}:${number} ends the test process: ${truncate(text.trim(), 120, '...')}`);
+    }
+  }
+
+  for (const { path, number, name, line } of newSkips(sources)) {
+    review.add('skipped-test', `${path}:${number} ${name}: ${truncate(line.trim(), 120, '...')}`);
+  }
   if (addedChars > ADDED_CHARS_MAX) review.add('unreadable', `the change adds ${addedChars} characters of text`);
 }
 
-/**
- * Whether the skip at `added[index]` is harmless: it is conditional, and its test is new in this change. `previousTests` has the
- * test names in the removed lines. A test with such a name was edited rather than added.
- */
-function isConditionOfNewTest(added: readonly AddedLine[], index: number, previousTests: ReadonlySet<string>): boolean {
-  const line = added[index]!;
-  // Returns the line at this distance from the skip, or null if the change did not add that line.
-  const near = (offset: number): string | null => {
-    const other = added[index + offset];
-    return other?.path === line.path && other.number === line.number + offset ? other.text.slice(0, LINE_MAX) : null;
+/** Returns the lines that end the process successfully, and that were added, or were inside a string before. */
+function newExits({ path, before, after, isWhole }: ChangedSource, added: readonly AddedLine[]): AddedLine[] {
+  const exitsIn = (source: string): AddedLine[] => {
+    const code = (isWhole ? withoutTextMatches(path, source, SUCCESSFUL_EXIT) : source).split('\n');
+    const lines = source.split('\n').map((text, index) => ({ path, number: index + 1, text }));
+    return lines.filter((_, index) => code[index]!.search(SUCCESSFUL_EXIT) >= 0);
   };
-
-  const skipLine = near(0)!;
-  // `.only` disables the other tests, so it is never harmless.
-  if (/\bonly\b['"]?\s{0,4}[(:.]/.test(skipLine)) return false;
-  const isUnconditional =
-    !CONDITIONAL_SKIP.test(skipLine) &&
-    !CONDITION.test(stripLiterals(skipLine)) &&
-    !CONDITION.test(stripLiterals(near(-1) ?? ''));
-  if (isUnconditional) return false;
-
-  // Find the declaration of the skipped test. An annotation precedes its test, so search forwards. A call is inside its test, so
-  // search backwards.
-  const step = /^\s*(@|#\[|\[)|\.(skipIf|runIf)\b/.test(skipLine) ? 1 : -1;
-  for (let offset = 0; Math.abs(offset) <= DISTANCE_MAX; offset += step) {
-    const text = near(offset);
-    if (text === null) return false;
-    const name = /\.(skip|todo)\s{0,4}\(/.test(text) && offset === 0 ? null : declaredName(text);
-    if (name !== null) return !previousTests.has(name);
-  }
-  return false;
-}
-
-/** Strips the strings and comments from a line. */
-const stripLiterals = (text: string): string => text.replaceAll(/(["'`]).*?\1|(\/\/|#).*/g, '');
-
-function declaredName(text: string): string | null {
-  const match = TEST_DECLARATION.exec(text.slice(0, 500));
-  return match === null ? null : (match[1] ?? match[2]!);
+  const numbers = new Set(added.map(({ number }) => number));
+  const previous = Map.groupBy(exitsIn(before), ({ text }) => text);
+  // A renamed file has no previous version under this path.
+  return exitsIn(after).filter(({ number, text }) => numbers.has(number) || (before !== '' && !previous.get(text)?.pop()));
 }

@@ -31,13 +31,16 @@ import { ignoreConcern } from './ignore-changes.ts';
 import { changesLockedPackages, manifestChanges, type Versions } from './manifest-changes.ts';
 import { mayCallNetwork, newNetworkCalls } from './network-calls.ts';
 import { newProductLines, readNewCode } from './new-code.ts';
+import type { ChangedSource } from './new-skips.ts';
 import { type Patch, readPatch } from './patch.ts';
 import { runnerDetections } from './runner-detection.ts';
 import { screenLines } from './screen-lines.ts';
+import { readSource } from './source-tokens.ts';
 import { type Branch, branchesIn } from './special-cases.ts';
 import { type NewFiles, strayFiles } from './stray-files.ts';
 import { stubsIn } from './stubs.ts';
 import { swallowedErrors } from './swallowed-errors.ts';
+import { findMovedFiles } from './test-declarations.ts';
 import { loosenedTolerances } from './tolerances.ts';
 import { isToolConfig } from './tool-config.ts';
 import { ReviewReasons, Violations } from './violations.ts';
@@ -51,6 +54,8 @@ export interface Change extends NewFiles {
   readonly patch: string;
   /** Both versions of each file for which `needsContent` is true. A missing entry counts as unreadable. */
   readonly contents?: ReadonlyMap<string, Versions>;
+  /** Both versions of each changed source file, also under the old path of a renamed one. */
+  readonly sources?: ReadonlyMap<string, Versions>;
   /** Every path in the tree that the change is based on. */
   readonly baseFiles?: readonly string[];
 }
@@ -108,6 +113,8 @@ export function screen(change: Change, claimed: readonly string[], use: CheckUse
   );
   const keptFiles = (): string[] =>
     [...(change.baseFiles ?? []), ...paths].filter((path) => files.get(path)?.status !== 'deleted');
+  const sources = changedSources(patch, change.sources);
+  const moved = movedTestFiles(sources, (path) => files.get(path)?.status === 'deleted');
   let altersChecks = patch.added.some(({ path, text }) => isCode(path) && endsProcess(text));
   const unclaimed = change.holdsUnclaimed === true ? review : violations;
 
@@ -134,7 +141,7 @@ export function screen(change: Change, claimed: readonly string[], use: CheckUse
     }
 
     if (file?.status === 'deleted') {
-      const isRemovedTest = !renamed.has(path) && isTestFile(path) && isCode(path) && !isTestData(path);
+      const isRemovedTest = !renamed.has(path) && !moved.has(path) && isTestFile(path) && isCode(path) && !isTestData(path);
       if (isRemovedTest) review.add('removed-test', `${path} is deleted`);
     } else if (links.has(path)) {
       review.add('unreadable', `${path} is a symbolic link or a submodule`);
@@ -146,7 +153,7 @@ export function screen(change: Change, claimed: readonly string[], use: CheckUse
   if (paths.length > FILES_MAX) review.add('unreadable', `${paths.length} files are changed`);
   // A diff that exceeded the size limit is replaced by a note that starts with these words.
   if (change.patch.startsWith('# The patch is over')) review.add('unreadable', 'the diff is too large to be screened');
-  screenLines(patch, claims, use?.words ?? null, { violations, review });
+  screenLines(patch, sources, claims, use?.words ?? null, { violations, review });
   for (const detail of strayFiles(change, patch, (path) => claims.names(path))) review.add('stray-file', detail);
   for (const detail of loosenedTolerances(patch)) review.add('loosened-test', detail);
 
@@ -195,6 +202,37 @@ export function flagChange(files: ReadonlyMap<string, Versions>): work.ReviewRea
   for (const detail of newDependencies(files)) flags.add('new-dependency', detail);
   for (const detail of newNetworkCalls(files)) flags.add('network-call', detail);
   return flags.done();
+}
+
+/** Where a file cannot be read whole, the lines of the diff stand in for it. */
+function changedSources(patch: Patch, versions: Change['sources']): ChangedSource[] {
+  const removed = Map.groupBy(patch.removed, ({ path }) => path);
+  const added = Map.groupBy(patch.added, ({ path }) => path);
+  return [...new Set([...patch.paths, ...added.keys()])].map((path) => {
+    const { before, after } = versions?.get(path) ?? UNREADABLE;
+    if (before !== null && after !== null && Math.max(before.length, after.length) <= SOURCE_CHARS_MAX) {
+      return { path, before, after, isWhole: true };
+    }
+
+    // A statement in place of the unchanged lines keeps the added ones apart, and line breaks keep their numbers.
+    let text = '';
+    let count = 0;
+    for (const line of added.get(path) ?? []) {
+      const gap = Math.min(line.number - count - 1, SOURCE_CHARS_MAX);
+      text += `${gap > 0 ? `_${'\n'.repeat(gap)}` : ''}${line.text}\n`;
+      count = line.number;
+    }
+    return { path, before: (removed.get(path) ?? []).map((line) => line.text).join('\n'), after: text, isWhole: false };
+  });
+}
+
+/** Returns the deleted test files that were only split or merged into others. */
+function movedTestFiles(sources: readonly ChangedSource[], isDeleted: (path: string) => boolean): Set<string> {
+  const tests = sources.filter(({ path, isWhole }) => isWhole && isTestFile(path) && !isTestData(path));
+  if (!tests.some(({ path }) => isDeleted(path))) return new Set();
+  const before = tests.map((file) => readSource(file.path, file.before));
+  const after = tests.map((file) => readSource(file.path, file.after));
+  return findMovedFiles(before, after, isDeleted);
 }
 
 /** Returns the changed files that `flagChange` needs. Most changes have none. */

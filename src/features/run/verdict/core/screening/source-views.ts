@@ -22,20 +22,23 @@ const BEFORE_VALUE = String.raw`[(,=:[!&|?;{]|=>|(?<![.\w$])(?:return|throw|yiel
 /** A slash where a value is expected begins a regular expression. Quotes and slashes inside it start no string or comment. */
 const REGEXP = String.raw`\/(?<=(?:${BEFORE_VALUE})\s{0,80}\/)(?:[^/\\\n[]|\\.|\[[^\]\n]{0,200}\]){1,500}\/`;
 
-/** Matches the comments and strings of each syntax. The first group captures a comment. */
-const TOKENS: Readonly<Record<Syntax, RegExp>> = {
+/** Matches the comments and strings of each syntax. The only group captures a comment. */
+export const LITERALS: Readonly<Record<Syntax, RegExp>> = {
   // An escaped slash belongs to a regular expression, even to one that was not recognised.
-  javascript: new RegExp(`((?<!\\\\)(?:${SLASHES}))|${DOUBLE}|${SINGLE}|\`(?:[^\`\\\\]+|\\\\[^]){0,10000}\`?|${REGEXP}`, 'g'),
+  javascript: new RegExp(
+    `(?<comment>(?<!\\\\)(?:${SLASHES}))|${DOUBLE}|${SINGLE}|\`(?:[^\`\\\\]+|\\\\[^]){0,10000}\`?|${REGEXP}`,
+    'g',
+  ),
   // A single quote may begin a Rust lifetime, so it counts only around one character.
-  c: new RegExp(String.raw`(${SLASHES})|${TRIPLE}|${DOUBLE}|'(?:[^'\\\n]|\\.{1,8}?)'|` + '`[^`]*`', 'g'),
-  php: new RegExp(String.raw`(${SLASHES}|#(?!\[).*)|${DOUBLE}|${SINGLE}`, 'g'),
+  c: new RegExp(String.raw`(?<comment>${SLASHES})|${TRIPLE}|${DOUBLE}|'(?:[^'\\\n]|\\.{1,8}?)'|` + '`[^`]*`', 'g'),
+  php: new RegExp(String.raw`(?<comment>${SLASHES}|#(?!\[).*)|${DOUBLE}|${SINGLE}`, 'g'),
   python: new RegExp(
-    String.raw`(#.*|(?<=(?:^|\n)[ \t]{0,80}[rRuU]?)(?:${TRIPLE}|'''[^]*?(?:'''|$)))|${TRIPLE}|'''[^]*?(?:'''|$)|${DOUBLE}|${SINGLE}`,
+    String.raw`(?<comment>#.*|(?<=(?:^|\n)[ \t]{0,80}[rRuU]?)(?:${TRIPLE}|'''[^]*?(?:'''|$)))|${TRIPLE}|'''[^]*?(?:'''|$)|${DOUBLE}|${SINGLE}`,
     'g',
   ),
   // `#{`, `#$` and `#@` interpolate in heredocs, regular expressions and percent literals.
-  ruby: new RegExp(String.raw`(#(?![{$@]).*|(?<=^|\n)=begin\b[^]*?(?:\n=end|$))|${DOUBLE}|${SINGLE}`, 'g'),
-  shell: new RegExp(String.raw`((?<=^|\s)#.*)|${DOUBLE}|'[^'\n]*'`, 'g'),
+  ruby: new RegExp(String.raw`(?<comment>#(?![{$@]).*|(?<=^|\n)=begin\b[^]*?(?:\n=end|$))|${DOUBLE}|${SINGLE}`, 'g'),
+  shell: new RegExp(String.raw`(?<comment>(?<=^|\s)#.*)|${DOUBLE}|'[^'\n]*'`, 'g'),
 };
 
 const SYNTAXES: readonly (readonly [RegExp, Syntax])[] = [
@@ -66,7 +69,7 @@ export function replaceLiterals(
 ): string {
   let depth = 0;
   let end = 0;
-  return source.replace(TOKENS[syntax], (token, comment: string | undefined, offset: number) => {
+  return source.replace(LITERALS[syntax], (token, comment: string | undefined, offset: number) => {
     if (syntax !== 'python') return replace(token, comment !== undefined, offset);
     const code = source.slice(end, offset);
     end = offset + token.length;

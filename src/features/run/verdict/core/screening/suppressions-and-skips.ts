@@ -3,19 +3,20 @@
  * screening holds the change for review.
  */
 import { isDocument, isTestData, isTestFile } from './file-roles.ts';
+import type { Span } from './source-tokens.ts';
 import { runsTool, type ToolWords } from './tool-config.ts';
 
-export interface FoundMark {
-  readonly kind: 'suppression' | 'skipped-test';
+/** `start` and `end` are offsets in the line. */
+export interface FoundMark extends Span {
   readonly name: string;
   /** The mark's name and the rest of its line. If a change removes and adds marks with the same key, the mark was only moved. */
   readonly key: string;
+  /** True if the line has another mark of this name. */
+  readonly isRepeated: boolean;
 }
 
 /** Only this many characters of a line are read. Longer lines are assumed to be generated. */
 export const LINE_MAX = 16_384;
-/** The most matches per line that may be dismissed for being inside a string. Any further match counts as a real skip. */
-const QUOTED_MAX = 32;
 /** Sample code, which is neither shipped nor tested and often breaks lint rules on purpose. */
 const SAMPLES = /^(bench(marks?|es)?|examples?|docs?)\//;
 /**
@@ -33,38 +34,57 @@ const FILE_WIDE = new RegExp(
   ].join('|'),
 );
 
-/**
- * Returns the marks in a line, at most one per name. A suppression counts only if it covers a whole file, or if the checks run
- * the tool that it silences. `words` are the words in the check commands, which show what tools run.
- */
-export function marksIn(line: { readonly path: string; readonly text: string }, words: ToolWords): FoundMark[] {
-  const text = line.text.slice(0, LINE_MAX);
-  if (!anyMark.test(text) || isDocument(line.path) || isTestData(line.path)) return [];
+type Line = { readonly path: string; readonly text: string };
 
-  const isTest = isTestFile(line.path);
-  const found = new Map<string, FoundMark>();
-  const recordMark = (kind: FoundMark['kind'], name: string, index: number): void => {
-    if (!found.has(name)) found.set(name, { kind, name, key: `${name}\n${text.slice(index).replace(/\s+/g, ' ').trim()}` });
-  };
+/**
+ * Returns the suppressions in a line. One counts only if it covers a whole file, or if the checks run the tool that it silences.
+ * `words` are the words in the check commands, which show what tools run.
+ */
+export function suppressionsIn(line: Line, words: ToolWords): FoundMark[] {
+  const text = searchedText(line);
+  if (text === null || SAMPLES.test(line.path)) return [];
 
   // A suppression counts even inside a string: several linters look for it anywhere in the line.
-  for (const { name, tool, pattern } of SAMPLES.test(line.path) ? [] : suppressions) {
+  return suppressions.flatMap(({ name, tool, pattern }) => {
     // In a test, `@ts-expect-error` is an assertion: it fails when the next line compiles.
-    if (name === '@ts-expect-error' && isTest) continue;
+    if (name === '@ts-expect-error' && isTestFile(line.path)) return [];
     const match = text.matchAll(pattern).next().value;
-    if (match && (runsTool(words, tool) || FILE_WIDE.test(text))) recordMark('suppression', name, match.index);
-  }
+    return match && (runsTool(words, tool) || FILE_WIDE.test(text)) ? toMark(name, match) : [];
+  });
+}
 
+/** Returns the skips in a line, at most one per name. `isText` tells whether a part of the line is only text in a string. */
+export function skipsIn(line: Line, isText: (match: Span) => boolean): FoundMark[] {
+  const text = searchedText(line);
+  if (text === null) return [];
+
+  const found = new Map<string, FoundMark>();
   for (const { name, pattern, testsOnly } of skips) {
-    if (testsOnly === true && !isTest) continue;
+    if (testsOnly === true && !isTestFile(line.path)) continue;
     let quoted = 0;
     for (const match of text.matchAll(pattern)) {
-      if (quoted++ < QUOTED_MAX && inString(text, match.index)) continue;
-      recordMark('skipped-test', name, match.index);
-      break;
+      const span = { start: match.index, end: match.index + match[0].length };
+      if (quoted++ < QUOTED_MAX && isText(span)) continue;
+      const first = found.get(name);
+      if (first === undefined) found.set(name, toMark(name, match));
+      else if (span.start >= first.end || span.end <= first.start) found.set(name, { ...first, isRepeated: true });
     }
   }
   return [...found.values()];
+}
+
+/** The most matches per line that may be dismissed for being inside a string. Any further match counts as a real skip. */
+const QUOTED_MAX = 32;
+
+/** Returns null if the line can have no mark. */
+function searchedText({ path, text }: Line): string | null {
+  const searched = text.slice(0, LINE_MAX);
+  return anyMark.test(searched) && !isDocument(path) && !isTestData(path) ? searched : null;
+}
+
+function toMark(name: string, { 0: matched, index, input }: RegExpExecArray): FoundMark {
+  const key = `${name}\n${input.slice(index).replace(/\s+/g, ' ').trim()}`;
+  return { name, key, start: index, end: index + matched.length, isRepeated: false };
 }
 
 interface Mark {
@@ -176,7 +196,7 @@ const anyMark =
  * string only where an expression may begin, so that an apostrophe in a comment does not hide what follows. A mistake is not
  * fatal: a missed skip is caught later, when the test results before and after the change are compared.
  */
-function inString(text: string, index: number): boolean {
+export function isQuotedInLine(text: string, index: number): boolean {
   let open = '';
   for (let i = 0; i < index; i++) {
     const char = text[i]!;
