@@ -2,6 +2,7 @@
  * Finds the expected values in a test file that only gain items, such as a dictionary with a new key. Text alone cannot always tell
  * an expected value from an input, so the caller must also run the result.
  */
+import { groupBy } from '../../../../core/kernel/collections.ts';
 import { isCode } from './screening/file-roles.ts';
 import { joinTokens, listItems, outerTokens, readSource, type Source, type Span, unquote } from './screening/source-tokens.ts';
 
@@ -27,8 +28,8 @@ export function withGainedItems(path: string, before: string, after: string, isN
   if (!isCode(path) && !(EXPECTATION.test(path) && /\.(?:json|snap)$/.test(path))) return before;
   const old = readSource(path, withOpenSnapshots(path, before));
   const now = readSource(path, withOpenSnapshots(path, after));
-  const oldValues = Map.groupBy(findCollections(old), (at) => labelOf(old, at));
-  const newValues = Map.groupBy(findCollections(now), (at) => labelOf(now, at));
+  const oldValues = groupBy(findCollections(old), (at) => labelOf(old, at));
+  const newValues = groupBy(findCollections(now), (at) => labelOf(now, at));
   const comparison = { old, now, isNamed, inputs: namesOfInputs(old) };
 
   const pairs = [...oldValues].flatMap(([label, olds]) => {
@@ -39,7 +40,7 @@ export function withGainedItems(path: string, before: string, after: string, isN
     }
 
     // Values were also added or removed, so their positions say nothing.
-    const unchanged = Map.groupBy(news, (at) => joinTokens(now, bracket(now, at)));
+    const unchanged = groupBy(news, (at) => joinTokens(now, bracket(now, at)));
     const changed = olds.filter((at) => unchanged.get(joinTokens(old, bracket(old, at)))?.pop() === undefined);
     const candidates = [...unchanged.values()].flat().toSorted((a, b) => a - b);
     return changed.flatMap((from) => {

@@ -1,4 +1,5 @@
 /** Pairs the tests that a change renamed or moved, by finding the declaration behind each name that a runner reports. */
+import { groupBy } from '../../../../core/kernel/collections.ts';
 import type { work } from '../../../../core/contracts/index.ts';
 import { readSource } from './screening/source-tokens.ts';
 import { type Declaration, readDeclarations, titlesOutward, withoutUnchanged } from './screening/test-declarations.ts';
@@ -31,7 +32,7 @@ export function findMoves(before: Results, after: Results, files: readonly Edite
   const bodies = new Map<string, number>();
   const identifyOld = identifier(withoutUnchanged(old, current), before, bodies);
   const identifyNew = identifier(withoutUnchanged(current, old), after, bodies);
-  const waiting = Map.groupBy(gained, ([name, state]) => `${state} ${identifyNew(name)}`);
+  const waiting = groupBy(gained, ([name, state]) => `${state} ${identifyNew(name)}`);
 
   const moves = new Map<string, string>();
   for (const [name, state] of lost) {

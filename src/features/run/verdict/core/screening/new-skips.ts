@@ -1,4 +1,5 @@
 /** Compares the skips in the two versions of the changed files, to find those that may skip something new. */
+import { groupBy } from '../../../../../core/kernel/collections.ts';
 import type { Versions } from './manifest-changes.ts';
 import { implies, type SkipReading, skipReader } from './skip-conditions.ts';
 import { indexAt, literalTest, readSource, type Source } from './source-tokens.ts';
@@ -35,7 +36,7 @@ export function newSkips(files: readonly ChangedSource[]): Skip[] {
   const byLine = ({ key }: Skip): string => key;
   const byPlaceAndLine = (skip: Skip): string => `${byPlace(skip)}\0${skip.key}`;
   for (const matchKey of [byPlaceAndLine, byPlace, byBody, byLine]) {
-    const candidates = Map.groupBy([...gone].toReversed(), matchKey);
+    const candidates = groupBy([...gone].toReversed(), matchKey);
     open = open.filter((skip) => {
       const alike = candidates.get(matchKey(skip)) ?? [];
       const offset = Math.max(0, alike.length - CANDIDATES_MAX);

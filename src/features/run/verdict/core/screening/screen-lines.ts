@@ -2,6 +2,7 @@
  * Screens the lines that a diff adds and removes, for conflict markers, lint suppressions, test skips, and code that ends a test
  * run early. A violation rejects the change, and a review reason holds it for a person.
  */
+import { groupBy } from '../../../../../core/kernel/collections.ts';
 import { truncate } from '../../../../../core/kernel/truncate.ts';
 import type { Claims } from './claims.ts';
 import { isCode, isDocument, isTestData, isTestFile } from './file-roles.ts';
@@ -68,7 +69,7 @@ export function screenLines(
     }
   }
 
-  const addedByPath = Map.groupBy(patch.added, ({ path }) => path);
+  const addedByPath = groupBy(patch.added, ({ path }) => path);
   for (const source of sources.filter(({ path }) => isTestFile(path) && !isTestData(path) && !claims.names(path))) {
     for (const { path, number, text } of newExits(source, addedByPath.get(source.path) ?? [])) {
       review.add('check-config', `${path}:${number} ends the test process: ${truncate(text.trim(), 120, '...')}`);
@@ -89,7 +90,7 @@ function newExits({ path, before, after, isWhole }: ChangedSource, added: readon
     return lines.filter((_, index) => code[index]!.search(SUCCESSFUL_EXIT) >= 0);
   };
   const numbers = new Set(added.map(({ number }) => number));
-  const previous = Map.groupBy(exitsIn(before), ({ text }) => text);
+  const previous = groupBy(exitsIn(before), ({ text }) => text);
   // A renamed file has no previous version under this path.
   return exitsIn(after).filter(({ number, text }) => numbers.has(number) || (before !== '' && !previous.get(text)?.pop()));
 }

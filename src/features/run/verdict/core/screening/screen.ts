@@ -10,6 +10,7 @@
  *
  * Screening works on text alone and never throws, whatever the diff contains.
  */
+import { groupBy } from '../../../../../core/kernel/collections.ts';
 import type { work } from '../../../../../core/contracts/index.ts';
 import { type CheckUse, definesCheck } from './check-scripts.ts';
 import { type Claims, compileClaims } from './claims.ts';
@@ -206,8 +207,8 @@ export function flagChange(files: ReadonlyMap<string, Versions>): work.ReviewRea
 
 /** Where a file cannot be read whole, the lines of the diff stand in for it. */
 function changedSources(patch: Patch, versions: Change['sources']): ChangedSource[] {
-  const removed = Map.groupBy(patch.removed, ({ path }) => path);
-  const added = Map.groupBy(patch.added, ({ path }) => path);
+  const removed = groupBy(patch.removed, ({ path }) => path);
+  const added = groupBy(patch.added, ({ path }) => path);
   return [...new Set([...patch.paths, ...added.keys()])].map((path) => {
     const { before, after } = versions?.get(path) ?? UNREADABLE;
     if (before !== null && after !== null && Math.max(before.length, after.length) <= SOURCE_CHARS_MAX) {

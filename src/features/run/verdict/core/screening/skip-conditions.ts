@@ -1,4 +1,5 @@
 /** Reads when a skip applies, and decides whether one condition holds only where another does. When in doubt, it does not. */
+import { groupBy } from '../../../../../core/kernel/collections.ts';
 import { joinTokens, listItems, outerTokens, type Source, type Span, splitTokens } from './source-tokens.ts';
 
 /** A string is a term that is not analysed. An empty `all` is always true. */
@@ -160,7 +161,7 @@ function findConstants(source: Source): Constants {
   const { tokens } = source;
   const assignments = tokens.flatMap(({ text }, at) => (at > 0 && /^:?=$/.test(text) ? at : []));
   const constants = new Map<string, Span>();
-  for (const [name, [at, ...others]] of Map.groupBy(assignments, (index) => tokens[index - 1]!.text)) {
+  for (const [name, [at, ...others]] of groupBy(assignments, (index) => tokens[index - 1]!.text)) {
     if (at === undefined || others.length > 0 || tokens[tokens[at]!.lineStart]!.indent !== 0) continue;
     const [value] = splitTokens(source, { start: at + 1, end: Math.min(lineEnd(source, at), at + CONDITION_TOKENS_MAX) }, /^;$/);
     if (value !== undefined && value.end < at + CONDITION_TOKENS_MAX) constants.set(name, value);

@@ -1,4 +1,5 @@
 /** Finds the tests, suites and helpers that a test file declares, and tells whether they reappear elsewhere with the same body. */
+import { groupBy } from '../../../../../core/kernel/collections.ts';
 import { containsTestCases } from './ambiguous-files.ts';
 import { joinTokens, outerTokens, type Source, type Span, splitTokens, unquote } from './source-tokens.ts';
 
@@ -81,7 +82,7 @@ export function placeOf(declaration: Declaration): string {
 export function withoutUnchanged(declarations: readonly Declaration[], others: readonly Declaration[]): Declaration[] {
   const key = (declaration: Declaration): string =>
     [placeOf(declaration), declaration.displayName, declaration.body()].join('\0');
-  const unchanged = Map.groupBy(others, key);
+  const unchanged = groupBy(others, key);
   return declarations.filter((declaration) => unchanged.get(key(declaration))?.pop() === undefined);
 }
 
@@ -97,7 +98,7 @@ export function findMovedFiles(
   isDeleted: (path: string) => boolean,
 ): Set<string> {
   const arrived = withoutUnchanged(after.flatMap(readDeclarations), before.flatMap(readDeclarations));
-  const byBody = Map.groupBy(arrived, ({ body }) => body());
+  const byBody = groupBy(arrived, ({ body }) => body());
   const kept = new Set(after.flatMap((source) => physicalLines(source).map((line) => joinTokens(source, line))));
   return new Set(before.flatMap((source) => (isDeleted(source.path) && isMoved(source, byBody, kept) ? source.path : [])));
 }
