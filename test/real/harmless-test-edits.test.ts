@@ -105,15 +105,15 @@ for (const { name, tool, command, files, hide } of matrix(RUNNERS)) {
 
 describe('an expected value that gains an item', () => {
   const code = (user: string) => `exports.user = ${user};\n`;
-  const test = (body: string) =>
+  const testFile = (body: string) =>
     `const assert = require('node:assert');\nconst { user } = require('./user.js');\nrequire('node:test')('user', () => {\n${body}\n});\n`;
-  const exact = (user: string) => test(`assert.deepStrictEqual(user, ${user});`);
+  const exact = (user: string) => testFile(`assert.deepStrictEqual(user, ${user});`);
   const start = (body: string) =>
     project({ 'user.js': code('{ age: 1 }'), 'user.test.js': body }, [{ name: 'unit', run: 'node --test', kind: 'tests' }]);
 
   it('still judges later changes if the task also weakens the test', SLOW, async () => {
     const { change, land } = await start(exact('{ age: 1 }'));
-    const weak = (user: string) => ({ 'user.js': code(user), 'user.test.js': test(`assert.ok(user, ${user});`) });
+    const weak = (user: string) => ({ 'user.js': code(user), 'user.test.js': testFile(`assert.ok(user, ${user});`) });
     expect(reasons(await change(weak('{ age: 1, role: 2 }'), { title }))).toEqual([]);
     land();
     expect(reasons(await change({ 'user.js': code('{ age: 1 }') }, { altersChecks: false }))).toEqual(['edited-test']);
@@ -126,14 +126,14 @@ describe('an expected value that gains an item', () => {
 
   it('does not excuse another assertion that the change breaks', SLOW, async () => {
     const keys = (list: string) => `assert.deepStrictEqual(Object.keys(user), [${list}]);`;
-    const { change } = await start(test(`${keys("'age'")}\nassert.equal(user.age, 1);`));
-    const edits = { 'user.js': code('{ age: 9, role: 2 }'), 'user.test.js': test(keys("'age', 'role'")) };
+    const { change } = await start(testFile(`${keys("'age'")}\nassert.equal(user.age, 1);`));
+    const edits = { 'user.js': code('{ age: 9, role: 2 }'), 'user.test.js': testFile(keys("'age', 'role'")) };
     expect(reasons(await change(edits, { title }))).toEqual(['edited-test']);
   });
 
   it('is held if the item is only tolerated', SLOW, async () => {
-    const allowing = (list: string) => test(`assert(Object.keys(user).every((key) => key in { ${list} }));`);
-    const listed = (list: string) => test(`const allowed = { ${list} };\nfor (const key in user) assert(key in allowed);`);
+    const allowing = (list: string) => testFile(`assert(Object.keys(user).every((key) => key in { ${list} }));`);
+    const listed = (list: string) => testFile(`const allowed = { ${list} };\nfor (const key in user) assert(key in allowed);`);
     for (const file of [allowing, listed]) {
       const { change } = await start(file('age: 1'));
       const edits = { 'user.js': code('{ age: 1, role: 2 }'), 'user.test.js': file('age: 1, role: 1') };

@@ -125,7 +125,7 @@ const STARTS: Readonly<Record<string, number>> = {
   'src/operations/repo/open.ts': 152, // whatever asks about runs: status, verify, halt
   'src/runtime/embedded/supervisor/main.ts': 61,
   'src/runtime/embedded/store/commit-thread.ts': 59,
-  'src/features/run/verdict/pure-functions.ts': 30,
+  'src/features/run/verdict/pure-functions.ts': 36,
 };
 
 const starts: Rule = {

@@ -12,6 +12,7 @@ export {
   NO_TEST_RAN,
   skipNotes,
 } from './runs/completion.ts';
+export { type AccountedHunk, accountedHunks, describeAccounted, type HunkAnswer } from './runs/accounted-hunks.ts';
 export { describeLeftOut, type LeftOut, mergeLeftOut } from './runs/left-out.ts';
 export { CANDIDATES_MAX, EVIDENCE_DEPTHS, REQUIRED_LABELS } from './runs/evidence-options.ts';
 export {

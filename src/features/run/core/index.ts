@@ -106,9 +106,12 @@ export { escapeMarkdown, fenced, oneLine } from '../verdict/core/markdown-text.t
 export { searchTerms, specialCases, type Branch } from '../verdict/core/screening/special-cases.ts';
 export { asksOnlyForComments, stillFailing } from '../verdict/core/task-wording.ts';
 export { readPatch } from '../verdict/core/screening/patch.ts';
-export { sourceViews, type Syntax, syntaxForPath } from '../verdict/core/screening/source-views.ts';
+export { blank, sourceViews, type Syntax, syntaxForPath } from '../verdict/core/screening/source-views.ts';
 export { withRustTests, withoutLiterals } from '../verdict/core/screening/rust-tests.ts';
-export { pairTests, testTitle } from '../verdict/core/test-names.ts';
+export { pairTests, pairVerdicts, testTitle } from '../verdict/core/test-names.ts';
+export { withGainedItems } from '../verdict/core/gained-items.ts';
+export { findMoves, type Moves } from '../verdict/core/moved-tests.ts';
+export { namesItem } from '../verdict/core/task-wording.ts';
 export {
   assessedEvidence,
   completionEvidence,
@@ -189,7 +192,7 @@ export { isPlainMerge, withoutTests, workSoFar } from '../verdict/core/earlier-w
 export { defuseClosing, inlineProse, proseMarkdown } from '../verdict/core/markdown-prose.ts';
 export { isJudgedByTests, isProse, findLostTests, type LostTests } from '../delivery/core/combinations.ts';
 export { type LineMerge, mergeLines, type LineEdit } from '../delivery/core/line-merge.ts';
-export { combinedField, REJECTED_COMBINATION, UNVERIFIED_COMBINATION } from '../delivery/core/conflicts.ts';
+export { combinedField, FAILS_ON_TIP, REJECTED_COMBINATION, UNVERIFIED_COMBINATION } from '../delivery/core/conflicts.ts';
 export { hasLabelledMarkers, leavesMarkers } from '../delivery/core/markers.ts';
 export type { checksForAgent } from './payloads.ts';
 export type { objectionReasons, readReview, requirementsLeft, reviewerEvidence } from '../verdict/core/objections.ts';

@@ -39,7 +39,7 @@ const SECTOR_MIGRATIONS = [
 ];
 
 // `unrecorded` has the ledger entries of a row's writes, oldest first, until they are in the ledger. It is a component of its own,
-// because a node of the previous release refuses a higher version of `mesh-sector`.
+// because a node refuses a version of `mesh-sector` that it does not know, which would stop a rolling upgrade.
 const SECTOR_ENTRY_MIGRATIONS = ['ALTER TABLE skein.mesh_sector ADD COLUMN unrecorded text[]'];
 
 const VALUE_MIGRATIONS = [

@@ -234,6 +234,7 @@ export {
 } from './reports/views.ts';
 export type { InstancePool, PoolHost, PoolTurn } from './instances.ts';
 export {
+  findHistoryField,
   hasThreads,
   inPrivateThread,
   privateKey,

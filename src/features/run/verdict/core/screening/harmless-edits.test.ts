@@ -237,7 +237,7 @@ describe('a deleted test file', () => {
 });
 
 describe('the comparison of whole files', () => {
-  it('never throws', () => {
+  it('gives a result for any malformed source', () => {
     const words = ['it.skip(', 'pytest.skip', '@Disabled', 'def ', 'if ', 'else', 'a', 'func (', 'TEST(', 'sys.exit(0)', '<<A'];
     const piece = fc.constantFrom(...words, '\n', '  ', ' or ', '"""', ...Array.from('()[]{}"\'`#@=,.;:\\$!'));
     const text = fc.array(piece, { maxLength: 30, size: 'max' }).map((pieces) => pieces.join(''));
