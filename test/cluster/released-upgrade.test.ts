@@ -265,7 +265,7 @@ describe.skipIf(!hasCluster || released === undefined)('with SKEIN_TEST_RELEASED
       expect((await apis[2](`/messages/${id}/result?wait=60`)).result).toEqual({ input: names[n], output: names[n] });
     }
     const effects = new Map(service.calls.map(({ key, what }) => [key, what]));
-    expect([...effects.values()].toSorted()).toEqual(
+    expect([...effects.values()].map(String).toSorted()).toEqual(
       ['charge', 'ship'].flatMap((step) => names.map((name) => `${step} ${name}`)),
     );
   });

@@ -166,8 +166,9 @@ export function withoutTextMatches(path: string, text: string, pattern: RegExp):
   const isLiteral = matches.length === 0 ? null : literalTest(readSource(path, text));
   if (isLiteral === null) return text;
   let result = '';
-  for (const { start, end } of matches.filter(isLiteral))
+  for (const { start, end } of matches.filter(isLiteral)) {
     result += text.slice(result.length, start) + blank(text.slice(start, end));
+  }
   return result + text.slice(result.length);
 }
 
