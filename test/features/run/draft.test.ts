@@ -63,7 +63,7 @@ it.each(['PLAN.md', 'tasks.md'])('drafts tasks from the prose plan %s with the c
 });
 
 it("runs a plan's steps in order, and gives the whole plan to each agent but to no commit", async () => {
-  const plan = '# Cards\n## Decisions\nUse cents.\n## Step 1: Store\nAdd it.\n## Step 2: Redeem\nUse it.\n';
+  const plan = '# Cards\n## Step 1: Store\nAdd it.\n## Step 2: Redeem\nUse it.\n## Decisions\nUse cents.\n';
   const { top } = project('n=$(ls told-* | wc -l); printf %s "$SKEIN_PROMPT" > told-$((n))', { 'PLAN.md': plan });
   const run = await runInProcess(top, ['run', 'PLAN.md', '--agent', 'drafter']);
   expect(JSON.parse(run.stdout).landed).toBe(2);
