@@ -89,6 +89,23 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a coding agent', { timeo
     await expect.poll(() => filesWith(at(''), 'quixobarPicture')).toEqual([]);
   });
 
+  it("removes a user's released run when that user is erased later", async () => {
+    const { top, clone } = scene();
+    const cluster = await servers.create({ partitions: 2 });
+    const open = (node, repository) => cluster.open(team(repository).definition, { node });
+    const request = { task: 't1', title: 'Add a word', text: 'USE alpha', branch: 'work' };
+    const first = await open('a', top);
+    await first.forUser('ann').call(Job, { request });
+    await first.drain();
+    const second = await open('b', clone());
+    await second.forUser('ann').call(Job, { request: { ...request, reply: { text: 'USE beta', by: 'ann' } } });
+    await open('c', top);
+    await until(() => isReleased(top, '1'));
+
+    await second.forgetUser('ann');
+    await expect.poll(() => readdirSync(join(top, '.skein/runs')), { timeout: 90_000 }).toEqual([]);
+  });
+
   it('can be added to a running cluster, where an erasure on one node removes its data from the others', async () => {
     const { top, at, clone } = scene();
     const cluster = await servers.create({ partitions: 1 });

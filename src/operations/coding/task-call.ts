@@ -38,7 +38,8 @@ export class TaskCall {
   readonly ctx: AgentContext<null, never>;
   readonly meter: Meter;
   readonly progress: ProgressReporter;
-  readonly cluster: { readonly cluster: string } | null;
+  /** What a run's caller file says in a cluster. */
+  readonly cluster: { readonly cluster: string; readonly hasUser?: true } | null;
   /** What the fleet stores for the task. Change it with `save`. */
   state: TaskState;
   #saving = Promise.resolve();
@@ -60,7 +61,8 @@ export class TaskCall {
     this.progress = progress;
     this.state = (ctx.state as TaskState | null) ?? newState(ctx.message.id);
     const cluster = fleetServices(ctx)?.cluster;
-    this.cluster = cluster === undefined ? null : { cluster };
+    const hasUser = typeof ctx.message.user === 'string';
+    this.cluster = cluster === undefined ? null : { cluster, ...(hasUser && { hasUser }) };
   }
 
   /** Runs the body of a step, after any earlier step of the same task has ended. */

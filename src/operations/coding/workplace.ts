@@ -127,7 +127,7 @@ export class Workplace {
 
   /** Removes what `drop` has kept of a task's runs. `conversation` is the task's unique id. */
   async removeProof(conversation: string, runs: Runs): Promise<void> {
-    const kept = this.#allRuns().filter((caller) => caller.conversation === conversation);
+    const kept = this.allRuns().filter((caller) => caller.conversation === conversation);
     for (const { run } of kept) orRetry(await runs.drop(run, { force: true }));
   }
 
@@ -156,10 +156,11 @@ export class Workplace {
 
   /** The runs that this agent's tasks still use, oldest first. */
   ownedRuns(): AgentRun[] {
-    return this.#allRuns().filter(({ isReleased }) => isReleased !== true);
+    return this.allRuns().filter(({ isReleased }) => isReleased !== true);
   }
 
-  #allRuns(): AgentRun[] {
+  /** Also those that are released. */
+  allRuns(): AgentRun[] {
     const directory = join(this.places.home, 'runs');
     const names = statSync(directory, { throwIfNoEntry: false }) === undefined ? [] : readdirSync(directory);
     const runs = names.filter((name) => /^\d+$/.test(name)).toSorted((a, b) => Number(a) - Number(b));
