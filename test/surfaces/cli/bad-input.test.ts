@@ -243,7 +243,7 @@ describe('invalid command lines', () => {
     [
       [['run', 'missing.md'], 4, /there is no task file .*missing\.md/],
       [['run', 'empty.md'], 4, /empty\.md:1: the file is empty; write lines such as `- \[ \] fix the parser/],
-      [['run', 'words.md'], 4, /words\.md[\s\S]*- \[ \]/],
+      [['run', 'words.md'], 4, /words\.md:1: the file has paragraphs and no list[\s\S]*skein plan --from words\.md/],
       [['run', 'key.md'], 4, /key\.md:1: unknown key `colour`; known keys: id, needs/],
       [['run', 'cycle.md', '-a', 'sh:true'], 4, /a.*b|b.*a[\s\S]*cycle/],
       [['run', 'twice.md'], 4, /twice\.md:2: the id `a` is used twice, first on line 1/],
