@@ -8,6 +8,7 @@ import { Checkout } from './contracts.ts';
 const store = process.env['SKEIN_STORE']!;
 const pool = new pg.Pool({ connectionString: store });
 pool.on('error', (error) => console.error(error)); // an idle connection was lost
+pool.on('connect', (client) => client.on('error', () => {})); // one in use was lost, which its next query reports
 const shop = await connectFleet({ name: 'shop', store, queueWhenDown: true });
 const app = new Hono();
 

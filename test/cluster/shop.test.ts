@@ -23,11 +23,11 @@ async function startServer(store) {
   onTestFinished(kill);
   let output = '';
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (data) => (output += data));
-  const [, port] = await until(() => {
-    if (child.exitCode !== null) throw new Error(output);
-    return /listening on port (\d+)/.exec(output);
-  });
-  return { url: `http://127.0.0.1:${port}`, kill };
+  const throwIfCrashed = () => {
+    if (child.exitCode !== null) throw new Error(`the server has crashed: ${output.slice(-3000)}`);
+  };
+  const [, port] = await until(() => (throwIfCrashed(), /listening on port (\d+)/.exec(output)));
+  return { url: `http://127.0.0.1:${port}`, kill, throwIfCrashed };
 }
 
 async function createShop(store, stock) {
@@ -53,7 +53,7 @@ async function createShop(store, stock) {
 function placeOrder(n, currentServer) {
   const body = JSON.stringify({ item: 'kettle', card: n % 10 === 0 ? 'declined' : '4242' });
   const put = () => fetch(`${currentServer().url}/orders/o${n}`, { method: 'PUT', body }).then(({ status }) => status === 202);
-  return until(() => put().catch(() => false));
+  return until(() => (currentServer().throwIfCrashed(), put().catch(() => false)));
 }
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the shop example', { timeout: 600_000 }, () => {
