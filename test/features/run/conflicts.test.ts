@@ -134,6 +134,20 @@ describe("an agent's conflict resolution", TIMEOUT, () => {
     expect(await typed('replay', '1')).toMatchObject({ code: 0 });
   });
 
+  it.each([
+    ['answers', 'echo 2. dropped: only one can apply', 'landed'],
+    ['says nothing', 'true', 'held'],
+  ])('that displaces a hunk by restoring another is asked about that one too (it %s)', async (_, answer, outcome) => {
+    const { together, script, prompt } = overlapping(`displaced-${outcome}`);
+    script(
+      'merge',
+      `if grep -q '^<' setting; then echo b > setting; elif grep -qx b setting; then echo a > setting; else ${answer}; fi`,
+    );
+    const { b } = await together({ a: 'echo a > setting', b: 'echo b > setting; echo b > own' }, '--max-attempts', '1');
+    expect(outcomes(b)).toEqual(['conflict', 'sent-back', 'sent-back', outcome]);
+    expect(prompt()).toContain('2. setting: the resolution undoes an edit of this task:\n+b');
+  });
+
   it('that undoes a cleanly merged line is ready once it restores it, whatever tests both sides have', async () => {
     const { together, script, show } = overlapping('merged-line', { other: 'old\n' });
     const resolve = `for f in setting lib.js test/all.js; do grep -v '^[<=>|]\\{7\\}\\|^none' $f > t; mv t $f; done`;

@@ -19,7 +19,7 @@ import { commitMessage } from '../delivery/core/commit-message.ts';
 import { guardChecks, tipInstallsOnline } from '../delivery/core/landing-queue.ts';
 import { canResolve, carrySettings, resolutionText } from '../delivery/core/conflicts.ts';
 import { isPick, mergeClaims, pickClaims } from '../delivery/core/merges.ts';
-import { collectAnswers, findQuestion } from '../delivery/core/resolutions.ts';
+import { collectAnswers, findQuestions } from '../delivery/core/resolutions.ts';
 import { accountedHunks } from '../../../core/protocol/runs/accounted-hunks.ts';
 import { findEarlierReview } from '../delivery/core/reviewer-tests.ts';
 import { withEarlierFailure } from '../tasks/core/earlier-failure.ts';
@@ -154,7 +154,7 @@ export function agentPayload(
     sandbox,
     continues: previous?.resumable === true && (workspace.applied || session !== null),
     ...(mayAsk(run, task) ? { mayAsk: true } : {}),
-    ...(findQuestion(task) && { isAnswering: true }),
+    ...(findQuestions(task).length > 0 && { isAnswering: true }),
     ...(conversation === null ? {} : { conversation }),
     ...attachmentFields(run, task),
     ...(task.spec.needs.length + dependencies.results.length === 0 ? {} : { dependencies }),

@@ -5,7 +5,7 @@ import { attemptShare } from '../../agents/core/rivals.ts';
 import { failureText } from '../../verdict/core/failure-text.ts';
 import { agentSpending, describeAgentFailure, flatEstimate, interruptedSpending, usageDetails } from '../outcomes.ts';
 import { lastAttempt, withAttempt } from '../records.ts';
-import { findQuestion } from '../../delivery/core/resolutions.ts';
+import { findQuestions } from '../../delivery/core/resolutions.ts';
 import type { BaseTask, WorkingTask } from '../task-states.ts';
 import type { Metering } from './metering.ts';
 import type { RunState } from './run-state.ts';
@@ -37,7 +37,7 @@ export class AgentResults {
   record<T extends BaseTask>(task: T, result: work.AgentResult): AgentEnd<T> {
     const { run } = this.#state.active.spec;
     const { decisionRecord, over, machine, provider, exposedServer } = result;
-    const saidMax = findQuestion(task) === undefined ? FINAL_MESSAGE_CHARS_MAX : ANSWERS_CHARS_MAX;
+    const saidMax = findQuestions(task).length === 0 ? FINAL_MESSAGE_CHARS_MAX : ANSWERS_CHARS_MAX;
     const said = result.said?.slice(-attemptShare(task.spec, saidMax)).replace(/^[\uDC00-\uDFFF]/, '');
     const detail = this.#metering.limitReached(over);
     const cost = this.#metering.charge(task, agentSpending(result));

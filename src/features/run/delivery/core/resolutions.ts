@@ -47,33 +47,41 @@ export function inheritedByResolution(
   return { ...messages, ...approval, review: [{ kind: lapsed.kind, detail }, ...review] };
 }
 
-/** Returns the question about the hunks that a resolution lacks. It is asked once for each conflict. */
+/**
+ * Returns the question about the hunks that a resolution lacks. Each hunk is asked about once. Restoring one can displace another,
+ * so a second question follows if only such hunks remain. Its numbers continue those of the first.
+ */
 export function lossFeedback(
   run: work.RunRecord,
   task: work.TaskRecord,
   attempt: work.AttemptRecord,
   { lost = [] }: work.TakeResult,
 ): Pick<work.AttemptRecord, 'violations' | 'failure' | 'asked'> | null {
-  const wasTold = findQuestion(task) !== undefined;
-  if (lost.length === 0 || wasTold || attempt.editedBy !== undefined || isAllowed(run, task.spec, 'incomplete')) return null;
+  const open = lost.filter((loss) => asAccounted(loss) === undefined);
+  if (open.length === 0 || attempt.editedBy !== undefined || isAllowed(run, task.spec, 'incomplete')) return null;
 
-  const violations = lost.map(({ summary }): work.Violation => ({ rule: 'work-lost', detail: summary }));
-  const hunks = lost.map(({ summary, lines }, at) => [`${at + 1}. ${summary}:`, ...lines].join('\n'));
-  const asked = lost.flatMap(({ hunk }) => hunk?.id ?? []);
+  const [first, second] = findQuestions(task);
+  const earlier = first?.asked ?? [];
+  const areAllNew = earlier.length > 0 && open.every(({ hunk }) => hunk !== undefined && !earlier.includes(hunk.id));
+  if (second !== undefined || (first !== undefined && !areAllNew)) return null;
+
+  const violations = open.map(({ summary }): work.Violation => ({ rule: 'work-lost', detail: summary }));
+  const hunks = open.map(({ summary, lines }, at) => [`${earlier.length + at + 1}. ${summary}:`, ...lines].join('\n'));
+  const asked = [...earlier, ...open.flatMap(({ hunk }) => hunk?.id ?? [])];
   return { violations, asked, failure: [failureText({ violations }), ...hunks].join('\n\n') };
 }
 
-/** The resolution of the task's current conflict that was sent back, if any. */
-export function findQuestion({ attempts }: Pick<work.TaskRecord, 'attempts'>): work.AttemptRecord | undefined {
-  return attempts.find((attempt) => hasLostWork(attempt) && attempt.resolves === attempts.at(-1)!.resolves);
+/** The resolutions of the task's current conflict that were sent back, oldest first. */
+export function findQuestions({ attempts }: Pick<work.TaskRecord, 'attempts'>): work.AttemptRecord[] {
+  return attempts.filter((attempt) => hasLostWork(attempt) && attempt.resolves === attempts.at(-1)!.resolves);
 }
 
 /** An answer still counts if its attempt then fails a check, so that the next attempt need not repeat it. */
 export function collectAnswers(task: work.TaskRecord): work.Answers | undefined {
-  const question = findQuestion(task);
-  if (question?.asked === undefined) return undefined;
-  const later = task.attempts.filter(({ fence }) => fence > question.fence);
-  return { asked: question.asked, messages: later.flatMap(({ explanation, said }) => explanation ?? said ?? []) };
+  const [first, second] = findQuestions(task);
+  if (first?.asked === undefined) return undefined;
+  const later = task.attempts.filter(({ fence }) => fence > first.fence);
+  return { asked: second?.asked ?? first.asked, messages: later.flatMap(({ explanation, said }) => explanation ?? said ?? []) };
 }
 
 /** Whether the attempt is a resolution that was sent back. */
