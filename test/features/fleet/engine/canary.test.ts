@@ -6,10 +6,10 @@ import { expect, it } from 'vitest';
 import {
   type AgentPayload,
   type FlowAgent,
-  FlowActor,
   type Release,
   type Completed,
 } from '../../../../src/features/fleet/engine/core/index.ts';
+import { FlowActor } from '../../../../src/features/fleet/engine/core/flow-actor.ts';
 import type { ActivityOutcome, Actor } from '../../../../src/core/ports/index.ts';
 import {
   type ActivityStep,

@@ -74,7 +74,7 @@ export { listNames } from './reports/leftovers.ts';
 export type { Leftovers, MessageRequest, Relay, RelayRequest, SignalState } from './handlers/steps.ts';
 export { encodeSubAgentEvents, type SubAgentEvent } from './handlers/relay.ts';
 export { EVENT_TABLE, type FlowEvent } from './reports/events.ts';
-export { type FlowQueries, FlowActor } from './flow-actor.ts';
+export type { FlowActor, FlowQueries } from './flow-actor.ts';
 export { ITEM_TABLE, type ItemRecord, decodeMessageRecord, PAYLOAD_TABLE } from './items.ts';
 export {
   MESH_AGENT,

@@ -19,7 +19,6 @@ import {
   type FlowAgent,
   type FlowEvent,
   type FlowPlan,
-  FlowActor,
   type Spend,
   type FlowActorOptions,
   isSystemAgent,
@@ -27,6 +26,7 @@ import {
   type PartitionOptions,
   WHOLE,
 } from '../core/index.ts';
+import { FlowActor } from '../core/flow-actor.ts';
 import { namesUsers } from '../core/plan.ts';
 import type { FlowDefinition } from '../flow.ts';
 import { acceptPayload } from '../storage/payloads.ts';
