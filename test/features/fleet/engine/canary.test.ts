@@ -3,12 +3,7 @@
  * is rolled back and never called again, and whoever waits for the agent sees nothing of either. SKEIN_SEEDS raises the number of seeds.
  */
 import { expect, it } from 'vitest';
-import {
-  type AgentPayload,
-  type FlowAgent,
-  type Release,
-  type Completed,
-} from '../../../../src/features/fleet/engine/core/index.ts';
+import type { AgentPayload, FlowAgent, Release, Completed } from '../../../../src/features/fleet/engine/core/index.ts';
 import { FlowActor } from '../../../../src/features/fleet/engine/core/flow-actor.ts';
 import type { ActivityOutcome, Actor } from '../../../../src/core/ports/index.ts';
 import {

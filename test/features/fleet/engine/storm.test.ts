@@ -4,7 +4,7 @@
  * led to is there once, or it is a dead letter. SKEIN_SEEDS raises the number of seeds.
  */
 import { expect, it } from 'vitest';
-import { type AgentPayload, type FlowAgent, type Completed } from '../../../../src/features/fleet/engine/core/index.ts';
+import type { AgentPayload, FlowAgent, Completed } from '../../../../src/features/fleet/engine/core/index.ts';
 import { FlowActor } from '../../../../src/features/fleet/engine/core/flow-actor.ts';
 import type { ActivityOutcome, Actor } from '../../../../src/core/ports/index.ts';
 import {
