@@ -60,10 +60,10 @@ it(
 
     commit(top, { 'tests/new': '! grep -q task notes' });
     expect(await merge(top, 'main', { id: 'x' })).toMatchObject({ spec: { id: 'm.3' } });
-    script('merge', `printf 'one\\nTASK\\nmain\\n' > notes`);
+    script('merge', `printf 'one\\nTASK\\nmain\\n' > notes; echo '1. \`TASK\`'`);
     expect(await merge(top, 'main')).toMatchObject({
       state: 'landed',
-      attempts: [{ outcome: 'refused' }, { outcome: 'landed' }],
+      attempts: [{ outcome: 'refused' }, { outcome: 'sent-back' }, { outcome: 'landed' }],
     });
     expect((await reply('m', 'echo more >> notes')).tasks.at(-1)).toMatchObject({ id: 'm.5', title: 'Task m', state: 'landed' });
     expect(await merge(top, 'nothing')).toMatchObject({ kind: 'missing' });
@@ -98,6 +98,7 @@ it(
       'gone the other change',
       'logo.png the other change',
       'notes.test.ini this task',
+      'old this task', // only one of the two equal lines is left, and either may be the one that has moved
     ]);
     const newest = commit(top, { other: 'y\n' });
     expect(await merge(top, newest)).toMatchObject({ state: 'held', merges: [{ commit: newest }] });

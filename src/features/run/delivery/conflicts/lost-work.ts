@@ -47,6 +47,8 @@ class Comparison {
   readonly #written: ReadonlyMap<string, readonly Line[]>;
   /** The written lines, and each list that has one as a single line. */
   readonly #statements: readonly (Line & { readonly isList?: true })[];
+  /** By key, the expected lines that the result lacks at their place. */
+  readonly #absentCopies: ReadonlyMap<string, readonly Line[]>;
 
   constructor(files: readonly ParsedFile[]) {
     const expected = files.flatMap(expectedLines);
@@ -58,7 +60,9 @@ class Comparison {
       .map((lines) => ({ ...lines[0]!, words: lines.flatMap(({ words }) => words), isList: true as const }));
 
     this.#diffs = { own: new SideDiff(files, 'own'), other: new SideDiff(files, 'other') };
-    this.#absent = new Set(without(expected, result, byPlace).map(byPlace));
+    const absent = without(expected, result, byPlace);
+    this.#absent = new Set(absent.map(byPlace));
+    this.#absentCopies = Map.groupBy(absent, ({ key }) => key);
     this.#written = Map.groupBy(written, ({ key }) => key);
     this.#statements = [...written, ...lists];
   }
@@ -90,13 +94,17 @@ class Comparison {
     const needed = rival ? without(line.words, without(origin.words, rival.words)) : line.words;
     const unwanted = without(origin?.words ?? [], line.words);
     const renamed = needed.map((word) => opposite.renames.get(word) ?? word);
-    return this.#statements.some(({ words, block, isList }) => {
+    const candidates = this.#statements.filter(({ words, block, isList }) => {
       const isUnrelated = words.length > 2 * needed.length + (rival?.words.length ?? 1) || (isList && words[0] !== needed[0]);
       const hasMovedBack = block === origin?.block && block !== line.block;
       if (isUnrelated || hasMovedBack) return false;
       const kept = [needed, renamed].find((wanted) => without(wanted, words).length === 0);
       return kept !== undefined && !without(words, kept).some((word) => unwanted.includes(word));
     });
+
+    // One written line cannot stand for the same line in two files.
+    const files = new Set(this.#absentCopies.get(line.key)?.map(({ path }) => path));
+    return candidates.length >= Math.max(1, files.size);
   }
 
   /** Whether the result has a removed line: as it was, or, if it was deleted, as the opposite side has edited or moved it. */
