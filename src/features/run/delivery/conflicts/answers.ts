@@ -38,10 +38,15 @@ export function findAnswer(
   if (items.length === 0) return undefined;
   const replacements = findReplacements(files, suspect);
   const known = files.flatMap((file) => file[suspect.side].map(({ text }) => asPhrase(text)));
+  const lost = [...suspect.missing, ...suspect.returned].map(({ text }) => asPhrase(text));
 
   for (const item of items.toReversed()) {
+    const quotes = findQuotes(item).map(asPhrase);
+    // Citing a lost line is no answer, even if a new line elsewhere has the same words as it or a part of it.
+    const cited = lost.filter((line) => quotes.includes(line));
+    const others = quotes.filter((quote) => !cited.some((line) => line.includes(quote)));
     const answer =
-      readDropped(DROPPED, item) ?? readReplacement(item, replacements, known) ?? readDropped(DROPPED_IN_PROSE, item);
+      readDropped(DROPPED, item) ?? readReplacement(others, replacements, known) ?? readDropped(DROPPED_IN_PROSE, item);
     if (answer !== undefined) return answer;
   }
   return undefined;
@@ -53,8 +58,12 @@ function readDropped(pattern: RegExp, item: string): HunkAnswer | undefined {
 }
 
 /** Half of a line is enough, unless one of the side's `known` lines has those words too. */
-function readReplacement(item: string, replacements: readonly Replacement[], known: readonly string[]): HunkAnswer | undefined {
-  for (const quote of findQuotes(item).map(asPhrase)) {
+function readReplacement(
+  quotes: readonly string[],
+  replacements: readonly Replacement[],
+  known: readonly string[],
+): HunkAnswer | undefined {
+  for (const quote of quotes) {
     const isLongEnough = quote.trim().split(' ').length >= FRAGMENT_WORDS_MIN;
     const isPartOf = (form: string): boolean =>
       isLongEnough && 2 * quote.length >= form.length && form.includes(quote) && !known.some((line) => line.includes(quote));
