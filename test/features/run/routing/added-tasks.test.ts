@@ -5,7 +5,7 @@ import { type Project, type Running, scratchProject } from '../../../manual/exam
 import { fleetOf } from '../repositories.ts';
 
 const CONFIG = 'agents:\n  sleeper: { command: "sleep 600", price: 0, capabilities: [sql] }\n';
-const list = (count: number): string => Array.from({ length: count }, (_, n) => `- [ ] Step ${n} (id: s${n})\n`).join('');
+const list = (count: number): string => Array.from({ length: count }, (_, n) => `- [ ] Chore ${n} (id: s${n})\n`).join('');
 
 async function liveRun(): Promise<{ project: Project; run: Running; titles: () => Promise<string[]> }> {
   const project = scratchProject({ git: true, files: { 'skein.yaml': CONFIG } });
@@ -65,7 +65,7 @@ describe('adding tasks to a live run', () => {
     const again = await project.run('skein task add --from more.md');
     expect(again.code, again.stdout).toBe(0);
     expect((JSON.parse(again.stdout) as { skipped: string[] }).skipped).toHaveLength(kept);
-    expect(await titles()).toEqual(Array.from({ length: 300 }, (_, n) => `Step ${n}`));
+    expect(await titles()).toEqual(Array.from({ length: 300 }, (_, n) => `Chore ${n}`));
     await resumed.stop();
   });
 });
