@@ -38,6 +38,8 @@ const REPOSITORIES = {
   'react-hook-form': { sizes: { task85: 5, task153: 6 }, tests: ['src/__tests__', 'scripts'] },
 };
 const SEED = 'bench/parallel';
+/** One of click's published tests runs `renice` on an invented process id, so the tests get a PID namespace. */
+const OWN_PROCESSES = ['--map-current-user', '--pid', '--kill-child'];
 
 export function readFeatureLists(set: string, repositories: readonly Repository[]): FeatureList[] {
   return repositories.flatMap((repository) =>
@@ -101,11 +103,13 @@ export async function failingFeatures(
     git(checkout, 'restore', '--source=main', '--staged', '--worktree', '--', ...REPOSITORIES[list.repository].tests);
     git(checkout, 'apply', '--index', join(list.folder, feature, 'tests.patch'));
     const ownCheck = join(list.folder, feature, 'check');
-    const tests = spawn('sh', existsSync(ownCheck) ? [ownCheck] : ['-c', list.check], {
+    const script = existsSync(ownCheck) ? [ownCheck] : ['-c', list.check];
+    const tests = spawn('unshare', [...OWN_PROCESSES, 'sh', ...script], {
       cwd: checkout,
       env: { ...process.env, PYTHONDONTWRITEBYTECODE: '1' },
       stdio: 'ignore',
       timeout: 300_000,
+      killSignal: 'SIGKILL',
     });
     await once(tests, 'exit');
     if (tests.exitCode !== 0) failing.push(feature);
