@@ -266,3 +266,17 @@ it("add() with a model reads facts from a code fence, stores plans apart from fa
   expect(texts(await ann.list({ all: true }))).toEqual(['Plan: Lives in Oslo']);
   expect(texts(await memory.forUser('bob').list())).toEqual(['Lives in Ghent']);
 });
+
+it.each([
+  [{ subject: 'pet' }, 'it has no text'],
+  [{ text: 'a'.repeat(20_000) }, 'its text has 20000 characters'],
+])("add() changes nothing if one of the model's facts cannot be stored (%#)", async (invalid, reason) => {
+  const memory = await closing(openMemory({ home: newHome() }));
+  const ann = memory.forUser('ann');
+  const [known] = await ann.add('Lives in Lyon');
+  const answer = { facts: [{ text: 'Has a cat' }, invalid], forget: [known.id] };
+  const { url } = await modelServer(() => ({ text: JSON.stringify(answer) }));
+
+  await expect(ann.add('I have left Lyon', { model: aiModel(url) })).rejects.toThrow(reason);
+  expect(texts(await ann.list())).toEqual(['Lives in Lyon']);
+});

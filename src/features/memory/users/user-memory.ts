@@ -4,7 +4,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { memory, memoryMetadata } from '../../../core/contracts/index.ts';
-import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule } from '../../../core/kernel/index.ts';
+import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule, SkeinError } from '../../../core/kernel/index.ts';
 import type { UserStore } from './user-store.ts';
 import type {
   AddMemoryOptions,
@@ -51,7 +51,12 @@ export function createUserMemory(user: string, send: UserCall): UserMemory {
     const { model, instructions, signal } = options;
     const settings = { model: model as never, ...(signal && { abortSignal: signal }) };
     const { facts, forget, rejected } = await extractFacts({ settings, conversation, known, now: Date.now(), instructions });
-    for (const reason of rejected) process.emitWarning(`add left out a fact: ${reason}`, 'SkeinWarning');
+    if (rejected.length > 0) {
+      const problem = `one of the model's facts cannot be stored, because ${rejected[0]}`;
+      throw new SkeinError('invalid-data', `add changed nothing: ${problem}. Call it again, or use another model`, {
+        retryable: true,
+      });
+    }
     if (forget !== null) await call('forget', forget);
     // The metadata of these memories is the caller's alone.
     return facts.map(({ metadata: _metadata, ...fact }) => fact);
