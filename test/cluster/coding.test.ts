@@ -89,7 +89,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a coding agent', { timeo
     await expect.poll(() => filesWith(at(''), 'quixobarPicture')).toEqual([]);
   });
 
-  it("removes a user's released run when that user is erased later", async () => {
+  it("keeps a user's run whose task is gone, until that user is erased", async () => {
     const { top, clone } = scene();
     const cluster = await servers.create({ partitions: 2 });
     const open = (node, repository) => cluster.open(team(repository).definition, { node });
@@ -99,8 +99,11 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a coding agent', { timeo
     await first.drain();
     const second = await open('b', clone());
     await second.forUser('ann').call(Job, { request: { ...request, reply: { text: 'USE beta', by: 'ann' } } });
+    await second.forUser('ann').call(Job, { request: { ...request, forget: true } });
+    await second.forgetUser('bob');
     await open('c', top);
     await until(() => isReleased(top, '1'));
+    expect(await (await openRuns(top)).value.verify('1')).toMatchObject({ ok: true });
 
     await second.forgetUser('ann');
     await expect.poll(() => readdirSync(join(top, '.skein/runs')), { timeout: 90_000 }).toEqual([]);

@@ -16,8 +16,8 @@ export interface RunCaller {
   readonly id: string;
   /** The id of the fleet's cluster, whose nodes release the run once the task no longer refers to it. */
   readonly cluster?: string;
-  /** In a cluster: it has worked for an end user, so it must not outlast its task, which an erasure removes. */
-  readonly hasUser?: true;
+  /** In a cluster: the hash of the end user for whom it has worked, whose erasure removes it. */
+  readonly user?: string;
   /** In a cluster: a lower bound on the cost that the fleet has charged for this run, in micro-USD. */
   readonly counted?: number;
   /** Whether the decisions of its landed tasks outlast the run, because other tasks may depend on them. */
@@ -54,7 +54,7 @@ export function noteCall(places: Places, run: string, message: string): void {
 export function updateCaller(
   places: Places,
   run: string,
-  change: Pick<RunCaller, 'cluster' | 'hasUser' | 'counted' | 'branch' | 'waitsForProvider' | 'isReleased'>,
+  change: Pick<RunCaller, 'cluster' | 'user' | 'counted' | 'branch' | 'waitsForProvider' | 'isReleased'>,
 ): void {
   const before = readCaller(places, run)!;
   const after = { ...before, ...change };

@@ -44,7 +44,7 @@ export interface CodingRequest {
    * merged first. If they rewrite or delete it, the task continues from what they left.
    */
   readonly branch?: string;
-  /** Removes the task's state and its runs. On other nodes of a cluster, runs without an end user stay until they are pruned. */
+  /** Removes the task's state and its runs. Runs on other nodes of a cluster stay until `skein runs prune`. */
   readonly forget?: true;
   /** With `forget`: also deletes `branch` on the remote, unless it has commits that the task has not seen. */
   readonly deleteBranch?: true;

@@ -9,28 +9,29 @@ import { costSoFar, type TaskState } from './task-state.ts';
 import type { Workplace } from './workplace.ts';
 
 /**
- * Reports each lost run's cost to the fleet, and releases the run. A run that worked for an end user is removed once its task is
- * gone. `workplace` is the coding agent's repository on this machine. Other fleets may use the repository, so only this cluster's
+ * Reports each lost run's cost to the fleet, and releases the run. A run that worked for an end user is removed once that user
+ * is erased. `workplace` is the coding agent's repository on this machine. Other fleets may use the repository, so only this cluster's
  * runs are checked. Throws if a run could not be released or removed.
  */
 export async function removeLostRuns(workplace: Workplace, contract: Contract, node: NodeUpkeep): Promise<void> {
   const problems: string[] = [];
-  for (const { run, task, conversation, id, cluster, hasUser, isReleased } of workplace.allRuns()) {
+  for (const { run, task, conversation, id, cluster, user, calls, isReleased } of workplace.allRuns()) {
     if (cluster !== node.cluster || node.signal.aborted) continue;
-    if (isReleased === true && hasUser !== true) continue;
+    const isUserErased = user !== undefined && node.isErased(user, calls?.[0]?.at ?? 0);
+    if (isReleased === true && !isUserErased) continue;
     try {
       // A run is lost unless the task's stored state names it as the current run. This test is safe because a run starts only
       // after its id is committed, and ids are never reused.
       const state = (await node.readState(task)) as TaskState | null;
       if (state?.runId === id) continue;
-      const mayBeErased = hasUser === true && state?.conversation !== conversation;
-      if (isReleased === true && !mayBeErased) continue;
+      const isErased = isUserErased && state?.conversation !== conversation;
+      if (isReleased === true && !isErased) continue;
 
       if (!(await reportCost(workplace, run, id, contract, node))) continue;
       await workplace.ifIdle(task, async () => {
         if (readCaller(workplace.places, run)?.id !== id) return; // the run has been removed meanwhile
         if (isReleased !== true) await workplace.drop(run);
-        if (mayBeErased) await workplace.removeProof(conversation, workplace.runs);
+        if (isErased) await workplace.removeProof(conversation, workplace.runs);
       });
     } catch (error) {
       problems.push(`run ${run} of ${workplace.runs.repository} is kept for now: ${errorMessage(error)}`);

@@ -5,6 +5,7 @@
  * - To "count" a cost is to charge it to the fleet's budget. `Meter.checkpoint` commits the state, the charge and ledger notes
  * together. Costs are in millionths of a USD, except in fields named `usd` or `costUsd`.
  */
+import { userHash } from '../../core/protocol/user-key.ts';
 import { InvalidOptionError, type Json } from '../../core/kernel/index.ts';
 import { fleetServices } from '../../features/fleet/calls/handler-services.ts';
 import { type AgentContext, type Meter, NonRetryableError } from '../../features/fleet/engine/index.ts';
@@ -39,7 +40,7 @@ export class TaskCall {
   readonly meter: Meter;
   readonly progress: ProgressReporter;
   /** What a run's caller file says in a cluster. */
-  readonly cluster: { readonly cluster: string; readonly hasUser?: true } | null;
+  readonly cluster: { readonly cluster: string; readonly user?: string } | null;
   /** What the fleet stores for the task. Change it with `save`. */
   state: TaskState;
   #saving = Promise.resolve();
@@ -61,8 +62,8 @@ export class TaskCall {
     this.progress = progress;
     this.state = (ctx.state as TaskState | null) ?? newState(ctx.message.id);
     const cluster = fleetServices(ctx)?.cluster;
-    const hasUser = typeof ctx.message.user === 'string';
-    this.cluster = cluster === undefined ? null : { cluster, ...(hasUser && { hasUser }) };
+    const { user } = ctx.message;
+    this.cluster = cluster === undefined ? null : { cluster, ...(typeof user === 'string' && { user: userHash(user) }) };
   }
 
   /** Runs the body of a step, after any earlier step of the same task has ended. */

@@ -183,7 +183,7 @@ async function startNode(
   const { answerToken, directory, backlog, users } = await startServing(context, services, partitions, mesh, cancelled.resolve);
   tokens.resolve(answerToken);
   servedBacklog = backlog;
-  await startMaintenance(context, partitions, regions);
+  await startMaintenance(context, services, partitions);
   const health = exposeHealth(context, services, partitions, () => monitor);
 
   const { flow, log, flags, schedules } = partitions;
@@ -339,11 +339,11 @@ function serveNodeBacklog(
 /** Starts the background work: recording lost commits, the agents' upkeep, and expiry. */
 async function startMaintenance(
   { definition, stopping, node, addPlugin }: NodeContext,
+  { regions, guard }: NodeServices,
   partitions: Partitions,
-  regions: NodeRegions,
 ): Promise<void> {
   addPlugin(await startLossLedger(node, stopping.signal));
-  addPlugin(startUpkeep(node, definition.agents, partitions, stopping.signal));
+  addPlugin(startUpkeep(node, definition.agents, partitions, guard.copy, stopping.signal));
   if (definition.retention !== undefined) {
     addPlugin((await import('./expiry.ts')).startExpiry(node, definition, partitions, regions.stores, stopping.signal));
   }

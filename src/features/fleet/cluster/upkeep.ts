@@ -9,6 +9,7 @@ import type { NodeUpkeep } from '../engine/operations/meter.ts';
 import { unlessAborted } from '../client/abort.ts';
 import type { Partitions } from '../partition/start.ts';
 import type { ClusterNode, NodePlugin } from './types.ts';
+import type { ErasureCopy } from './users/erasure-copy.ts';
 
 const INTERVAL_LEASE_PERIODS = 3;
 
@@ -16,6 +17,7 @@ export function startUpkeep(
   node: ClusterNode,
   agents: readonly Agent[],
   partitions: Partitions,
+  erasures: ErasureCopy,
   stopping: AbortSignal,
 ): NodePlugin {
   const closed = new AbortController();
@@ -26,6 +28,7 @@ export function startUpkeep(
       cluster: node.fleet.id,
       signal,
       readState: (key) => unlessAborted(partitions.readState(plan, key), signal),
+      isErased: (user, at) => erasures.covers(user, at),
       send: (contract, data, key) => unlessAborted(partitions.flow.send(contract, data, { key, onConflict: 'first' }), signal),
     };
     for (let reported: string | null = null; !signal.aborted;) {

@@ -123,6 +123,11 @@ export class ErasureCopy {
     noteErasures(this.#directory, missed);
   }
 
+  /** Whether the user with this hash was erased after the time `at`, or was being erased then. */
+  covers(user: string, at: number): boolean {
+    return readErasures(this.#directory).some((erasure) => erasure.user === user && at <= erasure.at + ERASURE_MS);
+  }
+
   /** Stores this copy as pending erasures. Call it before the node opens its memory. */
   async putBack(): Promise<void> {
     const { database, fleet } = this.#node;

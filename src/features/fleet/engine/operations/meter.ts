@@ -32,6 +32,8 @@ export interface NodeUpkeep {
   readonly signal: AbortSignal;
   /** The agent's committed state for an ordering key, on whichever node; null if it has none. */
   readState(key: string): Promise<unknown>;
+  /** Whether an erasure covers what was done at the time `at` for the end user with this hash. */
+  isErased(user: string, at: number): boolean;
   send(contract: Contract, data: unknown, idempotencyKey: string): Promise<unknown>;
 }
 
