@@ -1,10 +1,12 @@
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { userHash } from '../../src/core/protocol/user-key.ts';
 import { agent, defineContract, fleet, Type } from '../../src/entry/fleet.ts';
+import { recordPath } from '../../src/features/fleet/cluster/node-record.ts';
 import { HANDOVER_MS } from '../../src/features/fleet/cluster/partition-holder.ts';
+import { noteErasures } from '../../src/features/fleet/users/erasure-file.ts';
 import { postgresBlobs } from '../../src/runtime/postgres/blobs.ts';
 import {
   cli,
@@ -115,6 +117,23 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, erasure and proofs in a 
     expect((await app.forgetUser('ann')).unreached).not.toEqual([]);
     await database.query('DROP RULE kept ON skein.blob');
     expect((await app.forgetUser('ann')).unreached).toEqual([]);
+    expect(await place.holders('Quixobar')).toEqual([]);
+  });
+
+  it('a node repeats an interrupted erasure until it succeeds, and is degraded meanwhile', async () => {
+    const place = await newPlace();
+    const first = await place.open(shop());
+    await visit(first, 'ann', 'Quixobar');
+    await first.close();
+    noteErasures(dirname(recordPath(place.home, 'shop')), [{ user: userHash('ann'), at: Date.now() }]);
+    const { database } = await place.cluster.link();
+    await database.query('CREATE RULE kept AS ON DELETE TO skein.blob DO INSTEAD NOTHING');
+
+    const app = await place.open(shop());
+    const health = async () => JSON.stringify(await app.health());
+    await expect.poll(health, PATIENTLY).toContain('an erasure is unfinished');
+    await database.query('DROP RULE kept ON skein.blob');
+    await expect.poll(health, PATIENTLY).not.toContain('an erasure is unfinished');
     expect(await place.holders('Quixobar')).toEqual([]);
   });
 

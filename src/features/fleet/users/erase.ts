@@ -31,7 +31,7 @@ import type {
   UserExport,
   FleetTasks,
 } from './types.ts';
-import { deleteThread, repeatDeletions } from './delete-thread.ts';
+import { deleteThread, findUndeletedChats, repeatDeletions } from './delete-thread.ts';
 import { amendMemory, listMemories } from './memories.ts';
 
 const STOP_MS = 10_000;
@@ -214,15 +214,27 @@ export async function repeatErasures(
   options: RepeatOptions,
 ): Promise<string[]> {
   const unreached: string[] = [];
-  const complete = await completeErasures(holders.partitions);
   // Skip an erasure if a later one of the same user is complete. Repeating it would erase what the user has done since.
-  const latest = new Map(complete.toSorted((a, b) => a.at - b.at).map(({ user, at }) => [user, at]));
+  const latest = await latestErasures(holders.partitions);
   for (const erasure of erasures.toSorted((a, b) => b.at - a.at)) {
     if (erasure.at <= (latest.get(erasure.user) ?? 0)) continue;
     unreached.push(...(await eraseUser(holders, erasure, { ...options, by: 'an earlier request', via: [] })).unreached);
     latest.set(erasure.user, erasure.at);
   }
   return [...unreached, ...(await repeatDeletions(holders, chats, options))];
+}
+
+/** Whether `repeatErasures` still has something to do for these notes. */
+export async function hasUnfinished(partitions: Holders['partitions'], { erasures, chats = [] }: ErasureNotes): Promise<boolean> {
+  const latest = await latestErasures(partitions);
+  if (erasures.some(({ user, at }) => at > (latest.get(user) ?? 0))) return true;
+  return (await findUndeletedChats(partitions, chats)).length > 0;
+}
+
+/** The time of each user's latest complete erasure. */
+async function latestErasures(partitions: Holders['partitions']): Promise<Map<string, number>> {
+  const complete = await completeErasures(partitions);
+  return new Map(complete.toSorted((a, b) => a.at - b.at).map(({ user, at }) => [user, at]));
 }
 
 /**

@@ -4,7 +4,9 @@
  * does its own part, because regions have their own databases.
  */
 import { dirname } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { ClosedError, errorMessage } from '../../../../core/kernel/index.ts';
+import { backoffMs } from '../../../../core/structures/index.ts';
 import { PolicyFiles } from '../../../../runtime/embedded/policy/files.ts';
 import { askOwnNode, userFields, userMethods, type UserService } from '../../users/methods.ts';
 import { findUndeletedChats } from '../../users/delete-thread.ts';
@@ -14,7 +16,7 @@ import type { ErasureNotes, Holders, NodeTask } from '../../users/types.ts';
 import type { ClusterNode, NodePlugin } from '../types.ts';
 import type { Partitions } from '../../partition/start.ts';
 import type { FleetDefinition } from '../../types.ts';
-import { completeErasures, repeatErasures } from '../../users/erase.ts';
+import { completeErasures, hasUnfinished, repeatErasures } from '../../users/erase.ts';
 import { type JobRequest, Jobs, runJob } from '../../users/jobs.ts';
 import { clearPendingErasures, clearPendingMemories, readPendingErasures, readPendingMemories } from './erasure-table.ts';
 import { recordPath } from '../node-record.ts';
@@ -22,6 +24,8 @@ import { clearPendingChats, notePartitions, readLog } from './erasure-log.ts';
 import type { RestoreGuard } from './restore-guard.ts';
 
 const NODE_TIMEOUT_MS = 120_000;
+const RETRY_MS = 1000;
+const RETRY_MS_MAX = 300_000;
 
 export async function hasErasuresToRepeat(node: ClusterNode): Promise<boolean> {
   const { erasures, chats } = await readPending(node);
@@ -116,7 +120,7 @@ export function startUsers(
     await clearPendingErasures(node.database, definition.name, await completeErasures(partitions()));
   };
   const service = userMethods(holders);
-  const close = node.serve({
+  const stopServing = node.serve({
     'forget-pending': async (request) => ({
       ok: true,
       slice: await jobs.answer(request as unknown as JobRequest, forgetPending),
@@ -129,30 +133,43 @@ export function startUsers(
   });
   const warn = (detail: string): void => node.report('warn', detail);
   /**
-   * Brings this node's erasures in line with the cluster's, in two steps:
+   * Brings this node's erasures in line with the cluster's, and throws unless all of them are then complete:
    * 1. It finds the erasures that happened while this node was down, and deletes the local log of policy decisions up to their
    * time.
-   * 2. It repeats the erasures that this node had `listed` at its start but the database has lost, as after a restore.
+   * 2. It repeats the erasures that this node had `listed` at its start but the cluster has not finished.
    *
    * The node's memory replica catches up by itself.
    */
   const catchUp = async (listed: ErasureNotes | null): Promise<void> => {
-    try {
-      guard.copy.noteMissed(await completeErasures(partitions()));
-    } catch (error) {
-      if (!(error instanceof ClosedError)) warn(`the fleet's erasures could not be read: ${errorMessage(error)}`);
-      return;
-    }
+    guard.copy.noteMissed(await completeErasures(partitions()));
     if (listed === null) return;
-    try {
-      const unreached = await repeatErasures(await holders(), listed, { isRunning: true });
-      for (const detail of unreached) warn(`an erasure is incomplete: ${detail}`);
-    } catch (error) {
-      warn(`the erasures in ${directory} could not be checked: ${errorMessage(error)}`);
+    const unreached = await repeatErasures(await holders(), listed, { isRunning: true });
+    if (await hasUnfinished(partitions(), listed)) throw new Error(unreached[0] ?? 'a partition has not recorded its end');
+    for (const detail of unreached) warn(`an erasure is incomplete: ${detail}`);
+  };
+  const closed = new AbortController();
+  let unfinished: string[] = [];
+  node.monitor({ degraded: () => unfinished });
+  const retryCatchUp = async (listed: ErasureNotes | null): Promise<void> => {
+    for (let failures = 1; !closed.signal.aborted; failures++) {
+      try {
+        await catchUp(listed);
+        unfinished = [];
+        return;
+      } catch (error) {
+        if (error instanceof ClosedError || closed.signal.aborted) return;
+        const reason = `an erasure is unfinished, and the node tries again: ${errorMessage(error)}`;
+        if (reason !== unfinished[0]) warn(reason);
+        unfinished = [reason];
+      }
+      await sleep(backoffMs(failures, RETRY_MS, RETRY_MS_MAX), undefined, { signal: closed.signal }).catch(() => {});
     }
   };
   return {
-    close,
+    close() {
+      closed.abort();
+      return stopServing();
+    },
     methods: {
       ...service,
       async performUserTask(task) {
@@ -188,7 +205,7 @@ export function startUsers(
       await guard.confirmRegion();
       // Read the list before the application can add to it, because an erasure in progress looks like an interrupted one.
       const listed = readRepeatable(directory);
-      if (Object.keys(userFields(definition)).length > 0 || listed !== null) void catchUp(listed);
+      if (Object.keys(userFields(definition)).length > 0 || listed !== null) void retryCatchUp(listed);
     },
   };
 }
