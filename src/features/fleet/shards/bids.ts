@@ -10,8 +10,8 @@
 import { errorMessage } from '../../../core/kernel/index.ts';
 import type { FlagValue } from '../engine/definition/flag.ts';
 import { type FlowMessage, readLabel } from '../engine/core/index.ts';
-import { rankBids } from '../../shards/index.ts';
 import type { Entity, EntitySnapshot } from './entity-types.ts';
+import { rankBids } from './rank-bids.ts';
 import type { Conditions } from './survey.ts';
 import type { ShardAgent } from './types.ts';
 

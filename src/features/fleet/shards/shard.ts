@@ -10,7 +10,6 @@ import { checkArgument, checkOptions, InvalidOptionError, is } from '../../../co
 import { aContract, schemaFieldNames } from '../../../core/protocol/index.ts';
 import { aFlag } from '../engine/definition/flag.ts';
 import { agent, type Agent, type AgentRelease, type Handler } from '../engine/index.ts';
-import { TRUST_MAX, TRUST_MIN } from '../../shards/index.ts';
 import { brokerAgent, shardsByType } from './broker.ts';
 import type { Entities } from './entity-types.ts';
 import { incidentAgent, type IncidentStatus } from './incidents.ts';
@@ -20,6 +19,8 @@ import { withInstance } from './resources.ts';
 import { attachInstances, defineScaling } from './scaler.ts';
 import type { Contracts, FleetShardOptions, Goals, ShardAgent, ShardHandler } from './types.ts';
 
+const TRUST_MIN = 1;
+const TRUST_MAX = 10;
 const LABELS_MAX = 7; // bids are ranked by at most eight labels, and one of them is reserved for `incident`
 const INSTANCES_MAX = 256;
 const SCALED_SCOPES_MAX = 13; // the scaler has two halt scopes besides the shard's
