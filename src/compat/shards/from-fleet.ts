@@ -4,7 +4,7 @@ import { aContract, type Contract } from '../../core/protocol/index.ts';
 import { NonRetryableError } from '../../features/fleet/engine/index.ts';
 import { offer, type Offer } from '../../features/shards/index.ts';
 import type { FleetClient } from '../../features/fleet/client/connect.ts';
-import { userOfCaller } from '../../features/fleet/embedded/fleet-shard.ts';
+import { userOfCaller } from '../../migrations/features/fleet/calls/shard-callers.ts';
 
 const METHODS = ['send', 'result', 'cancel'] as const;
 const aClient = is.rule('a client from connectFleet()', (one) =>

@@ -105,7 +105,7 @@ export { connectQueueing, type QueueingConnection } from './backlog/client.ts';
 export { remoteAccess } from './client/remote-access.ts';
 export { type MessageProof, proveMessage } from './inspect/proof.ts';
 export type { shard } from './shards/shard.ts';
-export type { userOfCaller } from './embedded/fleet-shard.ts';
+export type { userOfCaller } from '../../migrations/features/fleet/calls/shard-callers.ts';
 export type { ScaleDecision, ScaleOutcome } from './shards/instance-types.ts';
 export { matchesAnswer, type SentMessage, withSignaturesOf } from './inspect/proof-senders.ts';
 export { proveShard } from './inspect/proof-shard.ts';

@@ -1,9 +1,6 @@
-import { readdirSync } from 'node:fs';
-import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { fleet } from '../../../src/features/fleet/index.ts';
-import { offer, readShards } from '../../../src/features/shards/index.ts';
-import { agent, defineContract, NonRetryableError, openShard, Type } from '../../../src/entry/index.ts';
+import { agent, defineContract, NonRetryableError, Type } from '../../../src/entry/index.ts';
 import { newHome, opened } from './running-fleets.ts';
 
 const Quote = defineContract('shop.intent.quote.v1', Type.Object({ items: Type.Integer() }), { result: Type.Number() });
@@ -29,44 +26,6 @@ test('a call goes to another fleet of the state directory, and its failure comes
   const { id } = await app.send(Order, [1, 2, 3]);
   expect(await app.result(id)).toEqual([0.5, 1, 1.5]);
   await expect(app.call(Order, [0])).rejects.toThrow('nothing to quote');
-});
-
-test('a standalone shard and a fleet can call each other', async () => {
-  const home = newHome();
-  const callers = [];
-  const shard = await openShard({
-    home,
-    name: 'plain',
-    offers: [offer(Quote, (_, work) => callers.push([work.caller, work.correlation]))],
-  });
-  onTestFinished(() => shard.close());
-  const app = await opened(shop, { home });
-  const { id } = await app.send(Order, [4]);
-  await app.result(id);
-  expect(callers).toEqual([['agent:shop/buyer', id]]);
-  expect(await shard.need(Order, [4])).toMatchObject({ ok: true, result: [2] });
-});
-
-test('a fleet starts serving cross-host calls once another host appears in the state directory, and then at every start', async () => {
-  const home = newHome();
-  const hosts = () => readdirSync(join(home, 'hosts'));
-  const app = await opened(
-    pricing(({ items }) => items * 2),
-    { home },
-  );
-  expect(await app.call(Quote, { items: 1 })).toBe(2);
-  expect(hosts()).toHaveLength(1);
-
-  const shard = await openShard({ home, name: 'late' });
-  onTestFinished(() => shard.close());
-  expect(await shard.need(Quote, { items: 2 })).toMatchObject({ ok: true, result: 4 });
-  await app.close();
-  await opened(
-    pricing(() => 0),
-    { home },
-  );
-  const { shards } = await readShards(home);
-  expect(shards.find(({ name }) => name === 'fleet-pricing')).toMatchObject({ pid: process.pid });
 });
 
 test('a remote call survives a restart of its caller without running twice, and ends when its message is cancelled', async () => {

@@ -1,7 +1,6 @@
 /**
  * The `FleetBackend` for an embedded fleet, which runs in one process and stores its data in the state directory (`home`). It
- * opens the fleet's host and starts its schedules. If the fleet uses them, it also opens its memory, and the shard through which
- * it exchanges calls with other processes.
+ * opens the fleet's host and starts its schedules. If the fleet uses them, it also opens its memory.
  */
 import { existsSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
@@ -26,7 +25,8 @@ import { findFleet } from '../client/connection.ts';
 import { hostFlags } from '../flags/store.ts';
 import { FleetHost } from './fleet-host.ts';
 import { FleetMemory, limitedMemoryOptions } from '../memory/fleet-memory.ts';
-import { FleetShard } from './fleet-shard.ts';
+import { DirectoryPeers } from './directory-peers.ts';
+import { FleetCalls } from '../partition/fleet-calls.ts';
 import { renderFleetMetrics, fleetReadiness, storeFailures } from '../monitoring/metrics.ts';
 import type { ConnectorMonitor, FleetVitals } from '../monitoring/vitals.ts';
 import { memoryHost, partitionDirectory } from '../names.ts';
@@ -68,7 +68,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
   }
   const host = new FleetHost(name, definition.outputs, stopping);
   const memory = new FleetMemory(home, name, limitedMemoryOptions(definition, host.client));
-  const shard = new FleetShard(home, definition, host.client, stopping.signal);
+  const calls = new FleetCalls(new DirectoryPeers(home, name));
   let opened: Flow | null = null;
   let stopIndexing: (() => Promise<void>) | null = null;
   let stopExpiring: (() => Promise<void>) | null = null;
@@ -92,7 +92,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
             ask: async (task) => {
               const client = await host.client;
               const running = { senders: [await backlog, client.waitingSends], userBlobs: [client.userBlobs] };
-              return askOwnNode({ home, fleet: name, shard, directory, memories: [memory], ...running }, task);
+              return askOwnNode({ home, fleet: name, directory, memories: [memory], ...running }, task);
             },
           },
         ],
@@ -130,7 +130,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       const shards = { home, ...localProbe(async (use) => use(await host.client)) };
       const { options, internals } = definition.compose({
         memory,
-        remote: shard,
+        remote: calls.until(stopping.signal),
         flags,
         mesh,
         shards,
@@ -186,7 +186,6 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
           stopping: stopping.signal,
         });
       }
-      await shard.serveOffers();
       for (const timetable of definition.timetables) void runTimetable(flow, timetable, stopping.signal);
       void host.schedules.run(await host.client, directory, stopping.signal);
       const servedBacklog = await backlog;
@@ -221,7 +220,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
     async close() {
       await Promise.all([opened?.close(), stopIndexing?.(), stopExpiring?.()]);
       host.log.wake();
-      await Promise.all([shard.close(), memory.close()]);
+      await memory.close();
     },
   };
 }

@@ -1,5 +1,5 @@
 /**
- * Implements `ctx.call` from a clustered fleet to another fleet in the same database. The call is sent as an input of that fleet,
+ * Implements `ctx.call` from one fleet to another. The call is sent as an input of that fleet,
  * under an idempotency key that is the same in every attempt.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -7,11 +7,11 @@ import { CancelledError, SkeinError } from '../../../core/kernel/index.ts';
 import { activeTrace } from '../../../platform/tracing/spans.ts';
 import { InterruptedError } from '../../../runtime/embedded/index.ts';
 import { NonRetryableError } from '../engine/index.ts';
-import type { ClusterLink } from '../cluster/types.ts';
+import type { Peers } from '../calls/peers.ts';
 import { shardName } from '../names.ts';
 import type { Caller } from '../memory/context-methods.ts';
 import type { RemoteCalls } from '../calls/remote-calls.ts';
-import type { FleetAnswer, FleetRequest, FleetRequests, FleetResult } from '../client/wire.ts';
+import type { FleetRequest, FleetRequests, FleetResult } from '../client/wire.ts';
 
 // How long to wait for a fleet that offers the contract, since fleets that are deployed together start in any order.
 const FIND_MS = 20_000;
@@ -20,15 +20,10 @@ const CANCEL_MS = 30_000;
 const BRIEF_RETRIES = 8;
 
 export class FleetCalls {
-  readonly #findOfferer: (type: string) => Promise<string | undefined>;
-  readonly #connect: (fleet: string) => Promise<ClusterLink>;
-  readonly #links = new Map<string, Promise<ClusterLink>>();
-  /** By fleet: the node that answered last. */
-  readonly #nodes = new Map<string, string>();
+  readonly #peers: Peers;
 
-  constructor(findOfferer: (type: string) => Promise<string | undefined>, connect: (fleet: string) => Promise<ClusterLink>) {
-    this.#findOfferer = findOfferer;
-    this.#connect = connect;
+  constructor(peers: Peers) {
+    this.#peers = peers;
   }
 
   /**
@@ -50,13 +45,9 @@ export class FleetCalls {
     return this.#request(fleet, request, null);
   }
 
-  async close(): Promise<void> {
-    await Promise.allSettled([...this.#links.values()].map(async (link) => (await link).close()));
-  }
-
   async #call(type: string, data: unknown, caller: Caller, signal: AbortSignal): ReturnType<RemoteCalls['call']> {
     const fleet = await this.#find(type, signal);
-    const key = `shard/${caller.idempotencyKey}`;
+    const key = `shard/${this.#peers.callKey(caller.idempotencyKey)}`;
     const send = {
       op: 'send',
       type,
@@ -83,12 +74,10 @@ export class FleetCalls {
 
   async #find(type: string, signal: AbortSignal): Promise<string> {
     for (const until = performance.now() + FIND_MS; performance.now() < until; await sleep(RETRY_MS, undefined, { signal })) {
-      const fleet = await this.#findOfferer(type);
+      const [fleet] = await this.#peers.offering(type);
       if (fleet !== undefined) return fleet;
     }
-    throw new NonRetryableError(
-      `the call of ${type} failed: no fleet in this database offers it; a fleet in a cluster cannot call shards or embedded fleets of a state directory`,
-    );
+    throw new NonRetryableError(`the call of ${type} failed: no fleet in ${this.#peers.place} offers it`);
   }
 
   /** Sends a request, and retries while the fleet has no node that answers: until `signal` aborts, or else briefly. */
@@ -100,42 +89,14 @@ export class FleetCalls {
     for (let failures = 0; ;) {
       const signal = given ?? AbortSignal.timeout(CANCEL_MS);
       signal.throwIfAborted();
-      const answer = await this.#exchange(fleet, request, signal);
+      const answer = await this.#peers.exchange(fleet, request, signal);
       if (answer !== null && 'value' in answer) return answer.value as FleetResult<Op>;
       if (answer !== null && 'pending' in answer) continue;
       if (given === null && (failures += 1) > BRIEF_RETRIES) throw new SkeinError('unreachable', 'none of its nodes answers');
       if (answer !== null && !['closed', 'unreachable', 'overloaded'].includes(answer.error.code)) {
         throw new NonRetryableError(`the call to the fleet ${fleet} failed: ${answer.error.message}`);
       }
-      this.#nodes.delete(fleet);
       await sleep(RETRY_MS, undefined, { signal });
     }
-  }
-
-  /** Sends a request once. Returns null if no node answered. */
-  async #exchange(fleet: string, request: FleetRequest, signal: AbortSignal): Promise<FleetAnswer | null> {
-    try {
-      const link = await this.#linkTo(fleet);
-      const up = this.#nodes.has(fleet) ? [] : (await link.nodes()).filter(({ state }) => state === 'up');
-      const node = this.#nodes.get(fleet) ?? up[Math.floor(Math.random() * up.length)]?.name;
-      if (node === undefined) return null;
-      this.#nodes.set(fleet, node);
-      const answer = await link.ask({ node }, { verb: 'fleet', request }, { signal });
-      return answer.ok ? (answer as unknown as FleetAnswer) : null;
-    } catch (error) {
-      if (error instanceof SkeinError && error.retryable) return null;
-      throw error;
-    }
-  }
-
-  #linkTo(fleet: string): Promise<ClusterLink> {
-    const link =
-      this.#links.get(fleet) ??
-      this.#connect(fleet).catch((error: unknown) => {
-        this.#links.delete(fleet);
-        throw error;
-      });
-    this.#links.set(fleet, link);
-    return link;
   }
 }

@@ -32,6 +32,7 @@ import type { FlowInternals } from '../engine/definition/description.ts';
 import { runJob } from '../users/jobs.ts';
 import { askRemoteFleet } from '../users/methods.ts';
 import type { Holders } from '../users/types.ts';
+import { ClusterPeers } from './cluster-peers.ts';
 import { FleetCalls } from './fleet-calls.ts';
 import { PartitionLink } from './link.ts';
 import { NodeLimits } from './node-limits.ts';
@@ -124,7 +125,8 @@ export async function startPartitions(
     patienceMs: Math.max(PATIENCE_MS_MIN, 3 * leaseMs),
     onNotice: (detail) => node.report('warn', detail),
   });
-  const calls = new FleetCalls((type) => tables.findOfferer(type), services.connect);
+  const peers = new ClusterPeers((type) => tables.findOfferers(type), services.connect);
+  const calls = new FleetCalls(peers);
   const flags = clusterFlags(node, link);
   // `alignCanaries` keeps a canary's share and verdict the same in all partitions.
   const canaries = definition.agents.flatMap((one) => (one.plan.canary === undefined ? [] : [one.plan]));
@@ -303,7 +305,7 @@ export async function startPartitions(
     close() {
       link.close();
       closed.abort(link.closed.reason);
-      return calls.close();
+      return peers.close();
     },
   };
 }

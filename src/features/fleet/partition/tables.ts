@@ -145,11 +145,6 @@ export class FleetTables {
     }
   }
 
-  /** Another fleet of the database that offers the contract. */
-  async findOfferer(type: string): Promise<string | undefined> {
-    return (await this.findOfferers(type))[0];
-  }
-
   /** All other fleets that offer the contract. */
   async findOfferers(type: string): Promise<string[]> {
     const query = 'SELECT fleet FROM skein.fleet_offer WHERE type = $1 AND fleet <> $2 ORDER BY fleet';

@@ -6,7 +6,7 @@
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { DEAD_TABLE, DropDead, HOST_ACTOR } from '../../../core/contracts/host.ts';
+import { DEAD_TABLE, HOST_ACTOR } from '../../../core/contracts/host.ts';
 import { fleet as shards } from '../../../core/contracts/index.ts';
 import { HOST_TABLES } from '../../../core/host/tables.ts';
 import type { Json } from '../../../core/kernel/index.ts';
@@ -22,7 +22,7 @@ import { withClosedStore } from '../../../runtime/embedded/store/pruning/prune-c
 import { EmptyStoreError } from '../../../runtime/embedded/store/reading.ts';
 import { SHARD_TABLES } from '../../shards/core/tables.ts';
 import type { Redaction } from '../../shards/index.ts';
-import { type FleetShard, USER_MARK, userOfCaller } from '../embedded/fleet-shard.ts';
+import { USER_MARK, userOfCaller } from '../../../migrations/features/fleet/calls/shard-callers.ts';
 import { shardName } from '../names.ts';
 import { mentionTest } from './ownership.ts';
 import { batches } from './partition-eraser.ts';
@@ -41,8 +41,6 @@ const PAYLOAD_FILE = /(?<!\\)"file:(\d+-[0-9a-f]{8}-[0-9a-f]{64}\.json)"/g;
 export interface ShardPlace {
   readonly home: string;
   readonly fleet: string;
-  /** The open shard, if the embedded fleet is running. */
-  readonly shard?: FleetShard;
 }
 
 /** Changes a shard's store, through its actor or directly. */
@@ -53,17 +51,9 @@ interface ShardWriter {
 }
 
 /** Erases the user's requests from the fleet's shard, and returns notes on what remains. `user` is the hash of their id. */
-export async function eraseShardCalls({ home, fleet, shard }: ShardPlace, user: string): Promise<string[]> {
+export async function eraseShardCalls({ home, fleet }: ShardPlace, user: string): Promise<string[]> {
   const path = join(home, 'hosts', hostId(REALM, shardName(fleet)), 'store.db');
   if (!existsSync(path)) return [];
-  if (shard !== undefined) {
-    const host = (await shard.open()).hostForErasure!();
-    return eraseRequests(home, fleet, user, await host.erasable!(), {
-      isRunning: true,
-      redact: (redaction) => host.submit!(shards.FLEET_ACTOR, [redaction]),
-      dropLetter: (key) => host.say(DropDead, { key }, { priority: 0 }),
-    });
-  }
   try {
     return await withClosedStore(
       path,

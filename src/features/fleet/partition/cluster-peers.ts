@@ -1,0 +1,59 @@
+/** Reaches the other fleets of a cluster's database, through any of their nodes. */
+import { SkeinError } from '../../../core/kernel/index.ts';
+import type { Peers } from '../calls/peers.ts';
+import type { FleetAnswer, FleetRequest } from '../client/wire.ts';
+import type { ClusterLink } from '../cluster/types.ts';
+
+export class ClusterPeers implements Peers {
+  readonly place = 'this database';
+  readonly offering: Peers['offering'];
+  readonly #connect: (fleet: string) => Promise<ClusterLink>;
+  readonly #links = new Map<string, Promise<ClusterLink>>();
+  /** By fleet: the node that answered last. */
+  readonly #nodes = new Map<string, string>();
+
+  constructor(offering: Peers['offering'], connect: (fleet: string) => Promise<ClusterLink>) {
+    this.offering = offering;
+    this.#connect = connect;
+  }
+
+  callKey(idempotencyKey: string): string {
+    return idempotencyKey;
+  }
+
+  async exchange(fleet: string, request: FleetRequest, signal: AbortSignal): Promise<FleetAnswer | null> {
+    const answer = await this.#ask(fleet, request, signal);
+    if (answer === null || 'error' in answer) this.#nodes.delete(fleet);
+    return answer;
+  }
+
+  async close(): Promise<void> {
+    await Promise.allSettled([...this.#links.values()].map(async (link) => (await link).close()));
+  }
+
+  async #ask(fleet: string, request: FleetRequest, signal: AbortSignal): Promise<FleetAnswer | null> {
+    try {
+      const link = await this.#linkTo(fleet);
+      const up = this.#nodes.has(fleet) ? [] : (await link.nodes()).filter(({ state }) => state === 'up');
+      const node = this.#nodes.get(fleet) ?? up[Math.floor(Math.random() * up.length)]?.name;
+      if (node === undefined) return null;
+      this.#nodes.set(fleet, node);
+      const answer = await link.ask({ node }, { verb: 'fleet', request }, { signal });
+      return answer.ok ? (answer as unknown as FleetAnswer) : null;
+    } catch (error) {
+      if (error instanceof SkeinError && error.retryable) return null;
+      throw error;
+    }
+  }
+
+  #linkTo(fleet: string): Promise<ClusterLink> {
+    const link =
+      this.#links.get(fleet) ??
+      this.#connect(fleet).catch((error: unknown) => {
+        this.#links.delete(fleet);
+        throw error;
+      });
+    this.#links.set(fleet, link);
+    return link;
+  }
+}
