@@ -45,7 +45,7 @@ export { type Learned, learnIn, learnRequest, type Statement } from './memory/le
 export { type Recalled, recallFrom } from './memory/recall.ts';
 export { chooseMemory, writeDestination, findScope, isFleetMemory, isServed, learnFromRuns } from './memory/targets.ts';
 export { memoryFailure, selectMemories, expandScopeName } from './memory/targets.ts';
-export { namesMesh, normalizeMeshTarget } from './mesh-targets.ts';
+export { namesMesh } from './mesh-targets.ts';
 export { readReadiness, scrapeMetrics } from './monitoring.ts';
 export { Resources } from './resources.ts';
 export {

@@ -1,5 +1,4 @@
 /** The CLI's exports for other programs: `main` runs a command on a caller's `Surface` (streams, clock and signals). */
 export { main } from './main.ts';
 export { processSurface } from './process.ts';
-export { meshPage } from '../report/mesh-page.ts';
 export type { ExitCode, Surface, Terminal } from '../shared/surface.ts';

@@ -32,7 +32,7 @@ export async function main(args: readonly string[], surface: Surface): Promise<E
   const flags = parseFlags(name, rest, command.flags, command.argumentsMax);
   if (!flags.ok) {
     const givenFlags = rest.filter((word) => word.startsWith('--')).map((word) => `${name} ${word}`);
-    return fail(surface, json, removedProblem(givenFlags) ?? flags.problem);
+    return fail(surface, json, removedProblem([`${name} ${rest[0]}`, ...givenFlags]) ?? flags.problem);
   }
   if (flags.value.on('help')) return help(name, surface);
   const misuse = subcommandProblem(name, command, flags.value);
@@ -59,7 +59,7 @@ function withSandboxFlag(surface: Surface, flags: Parsed): Surface {
 function subcommandProblem(name: string, { subcommands = [], flags }: Command, parsed: Parsed): Problem | null {
   const known = subcommands.map(([form]) => form.split(' ')[0]!);
   const [subcommand = known[0]] = parsed.words;
-  if (subcommand === undefined || known.length === 0) return null;
+  if (subcommand === undefined) return null;
   if (!known.includes(subcommand)) return removedProblem([`${name} ${subcommand}`]);
   const checked = checkSubcommandFlags(name, subcommand, flags, parsed);
   return checked.ok ? null : checked.problem;

@@ -18,8 +18,6 @@ import {
   explanationDocument,
   haltDocument,
   learnedDocument,
-  membersDocument,
-  meshDocument,
   noMemoriesDocument,
   recalledDocument,
   runsDocument,
@@ -75,12 +73,6 @@ async function findMemories(location: Location): Promise<{ readonly home: string
   return { home, targets: selectMemories(home, null) };
 }
 
-/** The status of the standalone mesh of `skein mesh up`, or else of the members of a fleet's mesh. */
-async function meshStatusDocument(location: Location, target: string): Promise<object> {
-  const status = await (await import('./mesh-status.ts')).meshStatus(location, target);
-  return 'numbered' in status ? meshDocument('status', status.numbered) : membersDocument(status.fleet, status.members);
-}
-
 const text = (description: string): ReturnType<typeof Type.String> =>
   Type.String({ minLength: 1, maxLength: 16_000, description });
 /** A text that becomes a command-line argument, which cannot contain NUL. */
@@ -93,14 +85,14 @@ export const TOOLS: readonly Tool[] = [
   tool(
     'status',
     true,
-    'Lists the tasks of all runs that need a person, and shows the state of one run: its tasks, what is ready on its branch, what was rejected and why, and the cost. Can also show the running mesh.',
+    "Lists the tasks of all runs that need a person, and shows the state of one run: its tasks, what is ready on its branch, what was rejected and why, and the cost. Can also show the members of a running fleet's mesh.",
     Type.Object(
-      { of: Type.Optional(text('A run number such as 12, or mesh, sector/3 or agent/812 (default: the newest run)')) },
+      { of: Type.Optional(text('A run number such as 12, or mesh, sector/NAME or agent/NAME (default: the newest run)')) },
       closed,
     ),
     async ({ of = null }, context) =>
       namesMesh(of)
-        ? meshStatusDocument(context.location, of)
+        ? (await import('./mesh-status.ts')).meshStatusDocument(context.location, of)
         : statusDocument(await withTarget(context, hostTarget(of), (one) => one.status(of)), context.surface),
   ),
   tool('runs', true, 'Lists the runs of this repository, newest first.', Type.Object({}, closed), async (_, { surface }) =>

@@ -1,5 +1,4 @@
 /** The JSON documents of operations, which the CLI prints and MCP tools return. */
-import type { MeshCommandReply } from '../../compat/mesh/index.ts';
 import type { RunRow } from '../../features/run/index.ts';
 import type { Explained, OrderedHalt, Verification } from '../../operations/index.ts';
 import type { Learned } from '../../operations/memory/learn.ts';
@@ -55,10 +54,6 @@ export function noMemoriesDocument(home: string): object {
   return { schema: 'skein.memory-empty.v1', home };
 }
 
-export function meshDocument(request: string, { ok, says, data = null, next = '', synthetic = false }: MeshCommandReply): object {
-  return { schema: `skein.mesh-${request}.v1`, ok, synthetic, says: says.map(({ text }) => text), data, next };
-}
-
 export function membersDocument(fleet: string, members: readonly object[]): object {
-  return { schema: 'skein.mesh-members.v1', fleet, synthetic: false, members };
+  return { schema: 'skein.mesh-members.v1', fleet, members };
 }

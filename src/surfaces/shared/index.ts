@@ -156,7 +156,6 @@ export {
   haltDocument,
   learnedDocument,
   membersDocument,
-  meshDocument,
   noMemoriesDocument,
   recalledDocument,
   runsDocument,

@@ -1,6 +1,6 @@
 /**
  * `skein simulate`: runs Skein's built-in test fleet in virtual time, under faults drawn from a random seed. It reads and writes
- * no state. With a fleet file or `mesh` as its argument, the command is passed on to another simulator.
+ * no state. With a fleet file as its argument, the command is passed on to another simulator.
  *
  * *Checkers* watch invariants and report *violations*. The first failing seed is *shrunk* to a minimal reproduction. Each
  * simulation has a hash of all its events, which shows whether two simulations were identical.
@@ -20,12 +20,7 @@ interface Failed extends SimulatedSeed {
 }
 
 export async function simulateCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  if (flags.words[0] === 'mesh') return (await import('./simulate-mesh.ts')).simulateMeshCommand(flags, surface);
   const json = wantsJson(surface, flags.on('json'));
-  const meshOnlyFlag = ['operations', 'warm-up', 'protocol'].find((name) => flags.text(name) !== null || flags.on(name));
-  if (meshOnlyFlag !== undefined) {
-    throw new ProblemError({ kind: 'usage', what: `--${meshOnlyFlag} is for a mesh`, next: 'skein simulate mesh' });
-  }
   if (flags.words.length > 0) return (await import('./simulate-fleet.ts')).simulateUserFleet(flags, surface);
   const { simulateSeed, shrinkSeed, SIMULATION, simulatedCode, simulationCrypto } =
     await import('../../../features/simulate/index.ts');

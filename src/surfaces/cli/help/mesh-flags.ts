@@ -2,8 +2,7 @@
  * The flags of the mesh commands. They are separate from the command table because the commands' implementations read them too,
  * and importing the table would be a cycle.
  *
- * The commands address two kinds of mesh: the named members of a running fleet, and a standalone mesh, which `skein mesh up`
- * starts. In a flag, `accepts` is the type that validates the value, and `acceptsIn` sets that type for single subcommands.
+ * In a flag, `accepts` is the type that validates the value, and `acceptsIn` sets that type for single subcommands.
  */
 import {
   custom,
@@ -11,7 +10,6 @@ import {
   integer,
   LABEL,
   oneOf,
-  PORT,
   POSITIVE_NUMBER,
   QUORUM,
   SHARE,
@@ -19,10 +17,6 @@ import {
   timeout,
 } from '../../shared/flag-types.ts';
 import { CLUSTER, type Flag, type Flags, forSubcommands, HOME, YES } from '../../shared/flags.ts';
-
-export const AGENTS_MAX = 1_000_000;
-
-const CLASSES = ['A', 'B', 'C', 'D', 'E', 'F'];
 
 const TIMEOUT = timeout();
 
@@ -32,40 +26,32 @@ const WINDOW = custom(TIMEOUT.expected, '50ms', (text) => TIMEOUT.parse(/^\d+$/.
 export const CAPABILITY: Flag = {
   type: 'string',
   value: 'NAME',
-  help: 'Only agents with this capability, such as reasoning, inference or database',
+  help: 'Only members with this capability, such as reasoning, inference or database',
 };
 
-/** The flags that `skein broadcast`, `ask` and `delegate` share. */
-export const DELIVERY: Flags = {
-  to: {
-    type: 'string',
-    value: 'TARGET',
-    help: "Only sector/N, cluster/N, agent/N, class/A to class/F, or a fleet's member, agent, cluster or sector",
-    default: 'every agent',
-  },
-  at: {
-    type: 'string',
-    value: 'TIME',
-    accepts: TARGET_TIME,
-    help: 'Time at which the agents act: 14:30, 14:30:05 or +30s',
-    default: 'as soon as enough agents are ready',
-  },
-  quorum: {
-    type: 'string',
-    value: 'SHARE',
-    accepts: QUORUM,
-    help: 'Share of the agents that is enough, such as `95%`, or their number',
-    default: "the strategy's",
-  },
-  priority: {
-    type: 'string',
-    value: '0..3',
-    choices: ['0', '1', '2', '3'],
-    accepts: { ...integer(0, 3), expected: '0 (background), 1 (normal), 2 (urgent) or 3 (critical)', example: '2' },
-    help: '0 background, 1 normal, 2 urgent, 3 critical',
-    default: '1',
-  },
-  yes: { type: 'boolean', help: 'Confirm the request, which a mesh requires after it has lost many agents' },
+export const AT: Flag = {
+  type: 'string',
+  value: 'TIME',
+  accepts: TARGET_TIME,
+  help: 'Time at which the members act: 14:30, 14:30:05 or +30s',
+  default: 'on receipt',
+};
+
+export const ENOUGH: Flag = {
+  type: 'string',
+  value: 'SHARE',
+  accepts: QUORUM,
+  help: 'Share of the members that is enough, such as `95%`, or their number',
+  default: '100%',
+};
+
+const PRIORITY: Flag = {
+  type: 'string',
+  value: '0..3',
+  choices: ['0', '1', '2', '3'],
+  accepts: { ...integer(0, 3), expected: '0 (background), 1 (normal), 2 (urgent) or 3 (critical)', example: '2' },
+  help: '0 background, 1 normal, 2 urgent, 3 critical',
+  default: '1',
 };
 
 export const FLEET: Flags = {
@@ -74,15 +60,24 @@ export const FLEET: Flags = {
   ...HOME,
 };
 
-/** The flags of `skein broadcast`, `ask` and `delegate` that apply only to a fleet's members. */
-export const MEMBER_DELIVERY: Flags = {
-  label: { type: 'string', multiple: true, value: 'NAME=VALUE', accepts: LABEL, help: 'Fleet: only members with this label' },
+/** The flags that `skein broadcast`, `ask` and `delegate` share. */
+export const DELIVERY: Flags = {
+  to: {
+    type: 'string',
+    value: 'TARGET',
+    help: 'Only this member, agent, cluster or sector, or class/A to class/F',
+    default: 'every member',
+  },
+  priority: PRIORITY,
+  yes: { type: 'boolean', help: 'Confirm the request, which a mesh requires after it has lost many members' },
+  minutes: { type: 'string', value: 'N', accepts: POSITIVE_NUMBER, help: 'Time limit in minutes' },
+  label: { type: 'string', multiple: true, value: 'NAME=VALUE', accepts: LABEL, help: 'Only members with this label' },
   timeout: {
     type: 'string',
     value: 'TIME',
     accepts: TIMEOUT,
     excludes: { flags: ['minutes'] },
-    help: 'Fleet: time limit, such as `30s` or `2m`',
+    help: 'Time limit, such as `30s` or `2m`',
     default: '1m; 1h for a question --to a person; 5m for a task',
   },
   ...FLEET,
@@ -122,7 +117,7 @@ const CALL: Flags = {
     help: 'act, gather: only members with this label. token: the members get this label',
   },
   priority: {
-    ...DELIVERY['priority']!,
+    ...PRIORITY,
     subcommands: ['act', 'gather'],
     help: 'act, gather: obey breakers and degraded modes, from 0 (background) to 3 (critical)',
     default: 'ignore them',
@@ -131,7 +126,7 @@ const CALL: Flags = {
 
 const ACT: Flags = {
   at: {
-    ...DELIVERY['at']!,
+    ...AT,
     subcommands: ['act'],
     help: 'act: target time: 14:30, 14:30:05 or +30s',
     default: 'as soon as the members are prepared',
@@ -220,100 +215,8 @@ const TOKEN: Flags = {
   },
 };
 
-const MEMBER_SUBCOMMANDS = ['members', 'clear', 'register', 'public-key', 'revoke', 'token', 'act', 'gather'];
-const FOR_EITHER_MESH = ['status', 'freeze', 'thaw', 'daily', 'kpis', 'incidents', 'conflicts', 'report', 'sentence'];
-
 /** All flags of `skein mesh`. Arguments that are no subcommand count as the subcommand `sentence`. */
 export const MESH_FLAGS: Flags = {
-  agents: {
-    type: 'string',
-    value: 'N',
-    accepts: { ...integer(60, AGENTS_MAX), example: '30000' },
-    showsRange: true,
-    subcommands: ['up'],
-    help: 'up: number of agents',
-    default: '30000',
-  },
-  hosts: {
-    type: 'string',
-    value: 'N',
-    accepts: integer(1, 64),
-    showsRange: true,
-    subcommands: ['up'],
-    help: 'up: number of host threads',
-    default: '2',
-  },
-  work: {
-    type: 'string',
-    value: 'WHAT',
-    choices: ['none', 'pace'],
-    subcommands: ['up'],
-    help: "up: what each agent does: `none`, `pace` (wait for its class's typical latency), or the path of a module",
-    default: 'none',
-  },
-  agent: {
-    type: 'string',
-    multiple: true,
-    value: 'CAPABILITY=SPEC',
-    subcommands: ['up'],
-    help: 'up: agent program for jobs that need this capability, such as `reasoning=claude`',
-  },
-  'pass-env': {
-    type: 'string',
-    multiple: true,
-    value: 'NAME',
-    subcommands: ['up'],
-    help: 'up: pass this environment variable to agent programs',
-  },
-  'no-sandbox': {
-    type: 'boolean',
-    subcommands: ['up'],
-    help: 'up: run agent programs without the sandbox, with your full permissions',
-  },
-  'max-agents': {
-    type: 'string',
-    value: 'N',
-    subcommands: ['up'],
-    help: 'up: maximum number of concurrent agent programs',
-    default: '8',
-  },
-  'max-cost': {
-    type: 'string',
-    value: 'USD',
-    subcommands: ['up'],
-    help: 'up: budget for the cost of all agent programs',
-    default: '20',
-  },
-  limit: {
-    type: 'string',
-    multiple: true,
-    value: 'WHO.WHAT=N',
-    subcommands: ['up'],
-    help: 'up: resource limit for `run` (all programs), `each` or a capability, such as `each.memory=4G` or `reasoning.tokens=5M`',
-  },
-  tell: {
-    type: 'string',
-    value: 'CMD',
-    subcommands: ['up'],
-    help: 'up: command that notifies a person of a job. It receives SKEIN_PERSON, SKEIN_JOB, and the question on standard input',
-  },
-  listen: {
-    type: 'string',
-    value: 'PORT',
-    accepts: PORT,
-    subcommands: ['up'],
-    help: 'up: serve /metrics, /healthz and /readyz on 127.0.0.1; 0 picks a free port',
-  },
-  class: {
-    type: 'string',
-    value: 'A..F',
-    choices: CLASSES,
-    accepts: oneOf(CLASSES, (text) => text.toUpperCase()),
-    subcommands: ['add'],
-    help: 'add: class of the new agents',
-    default: 'A',
-  },
-  existing: { type: 'boolean', subcommands: ['add'], help: 'add: fill existing clusters before creating new ones' },
   open: { type: 'boolean', subcommands: ['conflicts'], help: 'conflicts: only unresolved conflicts' },
   type: {
     type: 'string',
@@ -327,22 +230,7 @@ export const MESH_FLAGS: Flags = {
     accepts: POSITIVE_NUMBER,
     subcommands: ['conflicts'],
     help: 'conflicts: only those of the last N hours',
-    default: 'all',
-  },
-  before: { type: 'string', value: 'ID', subcommands: ['conflicts'], help: 'conflicts: only those older than this conflict' },
-  capability: {
-    type: 'string',
-    value: 'NAME,..',
-    subcommands: ['on-call'],
-    help: "on-call: the person's capabilities",
-    default: 'judgment',
-  },
-  consents: {
-    type: 'string',
-    multiple: true,
-    value: 'NAME',
-    subcommands: ['on-call'],
-    help: 'on-call: capability for which the person answers yes in advance',
+    default: '24',
   },
   model: {
     type: 'string',
@@ -353,13 +241,13 @@ export const MESH_FLAGS: Flags = {
   },
   'dry-run': {
     type: 'boolean',
-    subcommands: ['freeze', 'thaw', 'add', 'exclude', 'include', 'kill'],
-    help: 'freeze, thaw, add, exclude, include, kill: show the plan without applying it',
+    subcommands: ['freeze', 'thaw'],
+    help: 'freeze, thaw: show the plan without applying it',
   },
-  ...forSubcommands(YES, ['act', 'gather', 'thaw', 'add', 'include']),
+  ...forSubcommands(YES, ['act', 'gather', 'thaw']),
   ...CALL,
   ...ACT,
   ...GATHER,
   ...TOKEN,
-  ...forSubcommands(FLEET, [...MEMBER_SUBCOMMANDS, ...FOR_EITHER_MESH]),
+  ...FLEET,
 };

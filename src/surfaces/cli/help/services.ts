@@ -362,22 +362,20 @@ export const MEMORY_AND_FLOWS: Commands = {
     load: async () => (await import('../commands/contracts.ts')).contractsCommand,
   },
   simulate: {
-    usage: '[fleet file | mesh]',
+    usage: '[fleet file]',
     argumentsMax: 1,
-    summary: 'Simulate a fleet, a mesh or Skein itself under faults',
+    summary: 'Simulate a fleet or Skein itself under faults',
     description: [
       'With a fleet file, runs its handlers in virtual time, first without faults and then with crashes, duplicates and delays, and exits with 1 if the results differ or an input becomes a dead letter. The handlers really run, including their calls to outside services.',
       'Without one, simulates hosts and agents in virtual time, injects faults and checks invariants. The same seed always gives the same run. If an invariant fails, prints a smaller command that reproduces the failure and exits with 1.',
     ],
-    subcommands: [['mesh', 'Schedule up to a million synthetic agents against a model of latency and failures']],
     flags: {
-      // With a fleet file as the argument, the seed must be a number (`accepts`). Without an argument, or with `mesh`, it may be
-      // any word.
+      // With a fleet file as the argument, the seed must be a number (`accepts`). Without one, it may be any word.
       seed: {
         type: 'string',
         value: 'SEED',
         accepts: COUNT,
-        acceptsIn: { [NO_SUBCOMMAND]: null, mesh: null },
+        acceptsIn: { [NO_SUBCOMMAND]: null },
         help: 'Random seed: a number or a word',
         default: '1',
       },
@@ -416,30 +414,11 @@ export const MEMORY_AND_FLOWS: Commands = {
         accepts: {
           ...integer(1, SIMULATED_AGENTS_MAX),
           example: '300',
-          next: 'for up to a million agents: skein simulate mesh --agents N',
         },
-        acceptsIn: { mesh: integer(600, 1_000_000) },
         showsRange: true,
         help: 'Total number of agents',
-        default: '300, or 30000 with mesh',
+        default: '300',
       },
-      operations: {
-        type: 'string',
-        value: 'N',
-        accepts: integer(1, 1000),
-        showsRange: true,
-        help: 'mesh: number of operations to measure',
-        default: '6',
-      },
-      'warm-up': {
-        type: 'string',
-        value: 'N',
-        accepts: integer(0, 1000),
-        showsRange: true,
-        help: 'mesh: operations that first train the latency estimates',
-        default: '12',
-      },
-      protocol: { type: 'boolean', help: 'mesh: also simulate the coordinators, the hosts and their network; much slower' },
       storm: {
         type: 'string',
         value: 'MS',
@@ -469,7 +448,6 @@ export const MEMORY_AND_FLOWS: Commands = {
       ['skein simulate fleet.ts', 'Test your fleet under 20 seeds'],
       ['skein simulate --seeds 100', 'Run seeds 1 to 100'],
       ['skein simulate --seed 7 --without disk,clock --trace', 'Trace one seed with fewer faults'],
-      ['skein simulate mesh --agents 1000000', 'Simulate a million agents'],
     ],
     guide: 'guides/testing.md',
     load: async () => (await import('../commands/simulate.ts')).simulateCommand,

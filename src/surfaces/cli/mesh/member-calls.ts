@@ -74,7 +74,7 @@ export function act(flags: Parsed, surface: Surface): Promise<ExitCode> {
     const { invited, committed, quarantined } = result.counts;
     if (invited + quarantined + result.unreachable.length === 0) return noMember(`no member acts on ${type}`, result.away);
     const ok = result.decision === 'commit' && committed / invited >= quorum;
-    const document = { schema: 'skein.mesh-act.v1', fleet: connection.fleet.name, ok, synthetic: false, ...result };
+    const document = { schema: 'skein.mesh-act.v1', fleet: connection.fleet.name, ok, ...result };
     emit(surface, json, document, (style) => [...actLines(result, style), ...absenceLines(result, style)]);
     return ok ? 0 : wasVetoed(result) ? 3 : 1;
   });
@@ -92,7 +92,7 @@ export function gather(flags: Parsed, surface: Surface): Promise<ExitCode> {
         (json ? surface.stderr : surface.stdout).write(`${line ?? replyLine(outcome)}\n`);
       }
       const result = await running;
-      const document = { schema: 'skein.mesh-gather.v1', fleet: connection.fleet.name, type, synthetic: false, ...result };
+      const document = { schema: 'skein.mesh-gather.v1', fleet: connection.fleet.name, type, ...result };
       emit(surface, json, document, (style) => [...gatherLines(result, style), ...absenceLines(result, style)]);
       return result.reached ? 0 : result.failures.some(({ error }) => MEMBER_VETO.test(error)) ? 3 : 1;
     } catch (error) {

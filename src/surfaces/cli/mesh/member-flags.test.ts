@@ -1,8 +1,6 @@
 import { expect, test } from 'vitest';
 import { parseFlags } from '../../shared/flags.ts';
-import { styleFor } from '../../shared/terminal.ts';
 import { MESH } from '../help/mesh.ts';
-import { meshLines } from './client.ts';
 import { actOptions, gatherOptions } from './member-flags.ts';
 
 const flagsOf = (line) => parseFlags('mesh', line.split(' '), MESH.mesh.flags, 9).value;
@@ -27,11 +25,4 @@ test('a gather compares answers by an own property, not an inherited one', () =>
   expect(agreeOn({})).toBeUndefined();
   expect(agreeOn(null)).toBeUndefined();
   expect(hedge).toBe(true);
-});
-
-test('the output of a mesh command has a "synthetic agents" note only if the agents are simulated', () => {
-  const style = styleFor({ isTTY: false, columns: 120, colors: 1 }, {}, 'linux');
-  const lines = (synthetic) => meshLines({ ok: true, says: [{ text: '560 of 560' }], synthetic }, style);
-  expect(lines(true)[1]).toMatch(/^synthetic agents/);
-  expect(lines(false)).toEqual(['560 of 560']);
 });

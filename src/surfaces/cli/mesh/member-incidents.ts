@@ -14,12 +14,11 @@ import {
 } from '../../../features/fleet/mesh/incidents.ts';
 import { meshKpis } from '../../../features/fleet/mesh/reports.ts';
 import { fleetMeshPage } from '../../report/fleet-mesh-page.ts';
-import { meshDocument } from '../../shared/documents.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
 import { withFleet } from '../fleet/running-fleet.ts';
-import { meshLines } from './client.ts';
 import type { MeshHealth } from './members.ts';
+import { printFindings } from './findings.ts';
 
 const LINES_MAX = 50;
 const LOG_HOURS = 24;
@@ -28,9 +27,6 @@ const HOUR_MS = 3_600_000;
 /** `target` is the name of a member, or of a sector for open conflicts. */
 export function printConflicts(target: string | undefined, flags: Parsed, surface: Surface): Promise<ExitCode> {
   return withFleet('mesh', flags, surface, async (connection, json) => {
-    if (flags.text('before') !== null) {
-      return usage('--before applies only to a standalone mesh', 'skein mesh conflicts --hours 1').problem;
-    }
     const hours = flags.number('hours') ?? LOG_HOURS;
     if (hours > LOG_HOURS && !flags.on('open')) {
       return usage(`a fleet keeps its conflict log for ${LOG_HOURS} hours`, `skein mesh conflicts --hours ${LOG_HOURS}`).problem;
@@ -83,7 +79,7 @@ export function writeReport(file: string, flags: Parsed, surface: Surface): Prom
     });
 
     await writeFile(file, page);
-    emit(surface, json, { schema: 'skein.mesh-report.v1', file, fleet, synthetic: false }, () => [file]);
+    emit(surface, json, { schema: 'skein.mesh-report.v1', file, fleet }, () => [file]);
     return 0;
   });
 }
@@ -130,7 +126,6 @@ function print(
     { text: `fleet ${fleet.name}: ${title}`, tone: 'strong' } as const,
     ...[...texts.slice(0, LINES_MAX), ...more].map((text) => ({ text, tone: 'plain' }) as const),
   ];
-  const reply = { ok: true, says, data };
-  emit(surface, json, { ...meshDocument(command, reply), fleet: fleet.name }, (style) => meshLines(reply, style));
+  printFindings(command, { fleet: fleet.name, says, data }, surface, json);
   return 0;
 }

@@ -4,11 +4,10 @@ import { createMeshClient } from '../../../features/fleet/client/connect.ts';
 import type { History } from '../../../features/fleet/mesh/history.ts';
 import { dailyChecks, meshKpis } from '../../../features/fleet/mesh/reports.ts';
 import { checklistLine, kpiLines } from '../../../features/mesh/kpis.ts';
-import { meshDocument } from '../../shared/documents.ts';
 import type { Parsed } from '../../shared/flags.ts';
-import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
+import type { ExitCode, Surface } from '../../shared/surface.ts';
 import { withFleet } from '../fleet/running-fleet.ts';
-import { meshLines } from './client.ts';
+import { printFindings } from './findings.ts';
 
 export function printReport(report: 'kpis' | 'daily', flags: Parsed, surface: Surface): Promise<ExitCode> {
   return withFleet('mesh', flags, surface, async (connection, json) => {
@@ -21,8 +20,7 @@ export function printReport(report: 'kpis' | 'daily', flags: Parsed, surface: Su
       ...(checks ?? []).map(({ name, ok, detail }) => checklistLine(ok, `${name}: ${detail}`)),
       ...kpiLines(kpis.rows).map(({ text }, index) => checklistLine(kpis.rows[index]!.met, text)),
     ];
-    const reply = { ok: true, says, data: { ...kpis, ...(checks && { checks }) } };
-    emit(surface, json, { ...meshDocument(report, reply), fleet }, (style) => meshLines(reply, style));
+    printFindings(report, { fleet, says, data: { ...kpis, ...(checks && { checks }) } }, surface, json);
     return 0;
   });
 }

@@ -21,7 +21,7 @@ import { announcePeople } from './people-notice.ts';
 
 const REMEMBERED_MS = 300_000;
 
-export function sendSentenceToMembers(text: string, flags: Parsed, surface: Surface): Promise<ExitCode> {
+export function sendSentence(text: string, flags: Parsed, surface: Surface): Promise<ExitCode> {
   return withFleet('mesh', flags, surface, async (connection, json) => {
     const { name: fleet } = connection.fleet;
     const home = unwrap(resolveHome(flags, surface, { create: true }));

@@ -27,12 +27,6 @@ type Verb = keyof MeshTextMethods;
 type Options = MeshAskOptions & MeshBroadcastOptions & MeshDelegateOptions;
 
 const SHOWN_MAX = 10;
-/** The flags that only a standalone mesh supports. */
-const UNSUPPORTED: Readonly<Record<Verb, readonly string[]>> = {
-  broadcast: ['strategy'],
-  ask: ['strategy', 'at'],
-  delegate: ['strategy', 'stages', 'at', 'quorum'],
-};
 
 export interface TextReport {
   readonly result: object;
@@ -53,7 +47,7 @@ export function sendText(verb: Verb, flags: Parsed, surface: Surface): Promise<E
     try {
       const mesh = createMeshClient(connection, gather);
       const { result, exit, lines } = await runVerb(mesh, verb, text, { ...options, signal: interrupted.signal });
-      const document = { schema: `skein.mesh-${verb}.v1`, fleet: connection.fleet.name, ok: exit === 0, synthetic: false };
+      const document = { schema: `skein.mesh-${verb}.v1`, fleet: connection.fleet.name, ok: exit === 0 };
       emit(surface, json, { ...document, ...result }, (style) =>
         lines.map((line, i) => (i === 0 ? style.paint(exit === 0 ? 'strong' : 'alarm', clean(line)) : clean(line))),
       );
@@ -121,13 +115,6 @@ export async function runVerb(mesh: MeshTextMethods, verb: Verb, text: string, o
 }
 
 function textOptions(verb: Verb, flags: Parsed, surface: Surface): Options {
-  // `gather` and `direct` are the default strategies, and describe what a fleet does too.
-  const stray = UNSUPPORTED[verb].find(
-    (name) => flags.text(name) !== null && !(name === 'strategy' && /^(?:gather|direct)$/.test(flags.text(name)!)),
-  );
-  if (stray !== undefined) {
-    throw new ProblemError({ kind: 'usage', what: `--${stray} works only in a standalone mesh`, next: `skein help ${verb}` });
-  }
   const to = flags.text('to') ?? 'all';
   const labels = flags.values<Pair>('label');
   const minutes = flags.number('minutes');

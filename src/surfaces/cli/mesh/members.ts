@@ -7,10 +7,8 @@ import { plural } from '../../../core/kernel/plural.ts';
 import { createMeshClient } from '../../../features/fleet/client/connect.ts';
 import { isFunctionId, isTokenId } from '../../../features/fleet/keys/token-ids.ts';
 import type { FleetMesh, MeshMember } from '../../../features/fleet/index.ts';
-import { selectorNames } from '../../../features/fleet/mesh/cascade.ts';
-import { classSelectors } from '../../../features/fleet/mesh/members/declared-class.ts';
 import { formatDuration } from '../../../core/kernel/index.ts';
-import { normalizeMeshTarget } from '../../../operations/mesh-targets.ts';
+import { selectMembers } from '../../../operations/mesh-members.ts';
 import { hasRunningFleet } from '../../../operations/running-fleet.ts';
 import { membersDocument } from '../../shared/documents.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
@@ -41,20 +39,7 @@ export function listMembers(flags: Parsed, surface: Surface, target = 'mesh'): P
     const { name: fleet } = connection.fleet;
     const mesh = createMeshClient(connection);
     const [all, health] = await Promise.all([mesh.members(), mesh.status()]);
-    const wanted = target.toLowerCase().replace(/^agent\//, '');
-    const isWanted = (name: string): boolean =>
-      normalizeMeshTarget(name)
-        ?.toLowerCase()
-        .replace(/^agent\//, '') === wanted || name.toLowerCase() === wanted;
-    const members = all.filter((each) => target === 'mesh' || [...selectorNames(each), ...classSelectors(each)].some(isWanted));
-    if (members.length === 0 && target !== 'mesh' && !health.sectors.some(({ name }) => isWanted(name))) {
-      return {
-        kind: 'missing',
-        what: `the fleet ${fleet} has no member in "${target}"`,
-        details: [],
-        next: 'skein mesh members',
-      };
-    }
+    const members = selectMembers(fleet, all, health, target);
     emit(surface, json, { ...membersDocument(fleet, members), health }, (style) => memberLines(fleet, members, health, style));
     return 0;
   });

@@ -5,13 +5,10 @@ import { haltTarget } from '../../../../operations/targets.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { operate } from '../../deployment.ts';
 import { operatorKeyPath } from '../halting.ts';
-import { freezeMesh } from '../../mesh/client.ts';
 import type { ExitCode, Surface, Reply } from '../../../shared/surface.ts';
 import { liftConfirmation, liftedText } from '../lifting.ts';
 
 export async function thawCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
-  const meshExit = await freezeMesh('thaw', flags, surface);
-  if (meshExit !== null) return meshExit;
   const request = {
     scope: haltScope(flags.words[0], isStoredHaltScope),
     reason: flags.text('reason') ?? undefined,

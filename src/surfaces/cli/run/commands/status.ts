@@ -2,7 +2,7 @@
  * `skein status`: shows a run with its tasks, processes, disk use and cost, followed by the other hosts of the state directory.
  * For a mesh or a cluster, it shows their status instead. Only `--dismiss-loss` changes anything.
  */
-import { namesMesh, normalizeMeshTarget } from '../../../../operations/mesh-targets.ts';
+import { namesMesh } from '../../../../operations/mesh-targets.ts';
 import { hostTarget } from '../../../../operations/targets.ts';
 import { ProblemError } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
@@ -13,10 +13,7 @@ import { operate } from '../../deployment.ts';
 export async function statusCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const [word] = flags.words;
   if (flags.on('dismiss-loss')) return dismissLoss(flags, surface);
-  if (namesMesh(word)) {
-    const { askMesh } = await import('../../mesh/client.ts');
-    return askMesh({ verb: 'status', target: normalizeMeshTarget(word) ?? 'mesh' }, flags, surface);
-  }
+  if (namesMesh(word)) return (await import('../../mesh/members.ts')).listMembers(flags, surface, word);
   return operate(flags, surface, hostTarget(word ?? null), async (deployment): Promise<Reply> => {
     const status = await deployment.status(word ?? null);
     const { spendingLines, statusSpending } = await import('../../home/spending.ts');
