@@ -28,6 +28,7 @@ export type MeshRequest = { readonly op: 'mesh' | 'mesh-2' } & (
   | { readonly do: 'clear'; readonly type: string }
   | { readonly do: 'status' }
   | { readonly do: 'quarantine'; readonly members: readonly string[] }
+  | { readonly do: 'resolve'; readonly member: string; readonly note: string }
   | { readonly do: 'revoke'; readonly targets: readonly string[] }
   | { readonly do: 'heal'; readonly members?: readonly string[] | undefined }
 );
@@ -39,6 +40,7 @@ export interface VerbTransport {
   readonly act: (contract: Contract, payload: unknown, options: ActOptions, from: string) => Promise<ActResult>;
 }
 
+const aLimit = is.rule('a share from 0 to 1, such as 0.05', (share) => typeof share === 'number' && share >= 0 && share <= 1);
 export const someNames: OptionRule = is.listOf(is.text, 1);
 export const ACT_RULES: OptionRules<ActOptions> = {
   members: someNames,
@@ -48,6 +50,8 @@ export const ACT_RULES: OptionRules<ActOptions> = {
     return typeof ms === 'number' && ms > 0 && ms < Date.now() + TIMER_MS_MAX;
   }),
   quorum: is.rule('a share above 0 and at most 1, such as 0.95', (share) => typeof share === 'number' && share > 0 && share <= 1),
+  conflictMax: aLimit,
+  transitMax: aLimit,
   windowMs: is.number(0, TIMER_MS_MAX),
   timeoutMs: is.number(1, TIMER_MS_MAX),
   marginMs: is.number(0, TIMER_MS_MAX),

@@ -22,6 +22,13 @@ export interface ActOptions extends MemberSelector {
   readonly at?: Date | number;
   /** The share of the invited members that must be prepared, above 0 and at most 1. Default: 1. */
   readonly quorum?: number;
+  /** Aborts if more than this share of the invited members reports a conflict, even with a quorum. From 0 to 1. Default: 1. */
+  readonly conflictMax?: number;
+  /**
+   * Waits, even with a quorum, until at most this share of the invited members is in transit (still preparing), and aborts if the
+   * time runs out. From 0 to 1. Default: 1.
+   */
+  readonly transitMax?: number;
   /** Counts every selected enrolled member as invited, so that the action aborts if one is away or quarantined. Default: false. */
   readonly requireAll?: boolean;
   /**

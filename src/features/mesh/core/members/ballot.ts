@@ -3,11 +3,13 @@
  * mesh's root uses a `Ballot` to work out when votes are due, when to decide and whether to commit. T is either fixed by the
  * caller (`at`) or automatic: chosen at the decision, as early as the decision can reach every member.
  */
-import { QUORUM, trinaryQuorum } from '../quorum.ts';
 import { driftMs } from './link.ts';
 import { type Plan, type RemoteDelays, TIMEOUT_MS } from './messages.ts';
 import type { BeginRecord, DecisionRecord } from './types.ts';
 
+const QUORUM = 0.95;
+/** Absorbs floating-point error: 7 of 100 must meet a quorum of 0.07, but 0.07 * 100 is slightly above 7. */
+const TOLERANCE = 1e-12;
 const MARGIN_MS = 100;
 /**
  * With a fixed T, a commit is decided no earlier than about this long before the deadline for the decision. Deciding sooner is
@@ -36,6 +38,7 @@ export interface Forecast {
 export interface VoteCount {
   readonly invited: number;
   readonly prepared: number;
+  readonly conflicts: number;
   /** Members that have neither prepared nor dropped out. */
   readonly pending: number;
   /** The time needed to send to all members. A pending one may just not have had its turn. */
@@ -45,7 +48,7 @@ export interface VoteCount {
 /** The number of members that an operation waits for. */
 export function quorumSize(terms: VoteOptions | undefined, invited: number): number {
   if (terms?.waitsForAll === true) return invited;
-  return Math.ceil(((terms?.quorum ?? QUORUM.readyMin) - 1e-12) * invited);
+  return Math.ceil(((terms?.quorum ?? QUORUM) - TOLERANCE) * invited);
 }
 
 /**
@@ -68,6 +71,8 @@ export class Ballot {
   wakeAt: number = Infinity;
   readonly openedAt: number;
   readonly #quorum: number;
+  readonly #conflictMax: number;
+  readonly #transitMax: number;
   readonly #waitsForAll: boolean;
   readonly #approval: string;
   readonly #marginMs: number;
@@ -84,7 +89,9 @@ export class Ballot {
   constructor(run: string, terms: VoteOptions, payload: Plan['payload'], forecast: Forecast, reachMs: number, now: number) {
     const { at = null, askedAt, timeoutMs, marginMs = MARGIN_MS } = terms;
     this.#approval = terms.approvedBy === undefined ? '' : `; approved by ${terms.approvedBy}`;
-    this.#quorum = terms.quorum ?? QUORUM.readyMin;
+    this.#quorum = terms.quorum ?? QUORUM;
+    this.#conflictMax = terms.conflictMax ?? 1;
+    this.#transitMax = terms.transitMax ?? 1;
     this.#marginMs = marginMs;
     this.#waitsForAll = terms.waitsForAll ?? false;
     this.#forecast = forecast;
@@ -100,24 +107,38 @@ export class Ballot {
   }
 
   /** Returns the decision, or null to keep waiting. It also updates `wakeAt`. */
-  verdict({ invited, prepared, pending, fanOutMs = 0 }: VoteCount, reachMs: number, now: number): DecisionRecord | null {
+  verdict(
+    { invited, prepared, conflicts, pending, fanOutMs = 0 }: VoteCount,
+    reachMs: number,
+    now: number,
+  ): DecisionRecord | null {
     const { at, votesBy } = this.plan;
     const preparedText = `${prepared} of ${invited} members prepared`;
-    const quorumText = `the quorum is ${Number((this.#quorum * 100).toFixed(6))} %`;
+    const quorumText = `the quorum is ${formatShare(this.#quorum)}`;
     const abort = (reason: string, timedOut = false): DecisionRecord => ({ decision: 'abort', at, reason, timedOut });
     if (invited === 0) return abort('no active member matches');
+    if (exceeds(conflicts, this.#conflictMax, invited)) {
+      const limit = formatShare(this.#conflictMax);
+      return abort(`${conflicts} of ${invited} members are in conflict, and the limit is ${limit}: resolve the conflicts first`);
+    }
     if (!this.#isQuorum(prepared + pending, invited)) {
       return abort(`${invited - prepared - pending} of ${invited} members cannot commit, and ${quorumText}`);
     }
-    const isMet = this.#isQuorum(prepared, invited);
+    const awaitsTransit = exceeds(pending, this.#transitMax, invited);
+    const isMet = this.#isQuorum(prepared, invited) && !awaitsTransit;
+    const unmetText = awaitsTransit
+      ? `${pending} were in transit, of which the limit is ${formatShare(this.#transitMax)}: allow more time`
+      : quorumText;
     // With a fixed T, commit between `decideFrom` and `decideBy`. A later decision would not reach every member before T.
     if (at !== null) {
       const decideBy = at - reachMs - this.#driftMs - Math.min(this.#marginMs, MARGIN_MS) / 2;
       if (now >= decideBy) {
         const reason = `a decision needs ${Math.ceil(at - decideBy)} ms to reach every member before T; by then ${preparedText}`;
-        return abort(`${reason}, and ${quorumText}`, !isMet);
+        return abort(`${reason}, and ${unmetText}`, !isMet);
       }
-      const decideFrom = decideBy - this.#marginMs - DECIDE_AHEAD_MS;
+      // While the missing votes could still exceed the limit on conflicts, they get as much time as is safe.
+      const mayExceed = exceeds(conflicts + pending, this.#conflictMax, invited);
+      const decideFrom = decideBy - this.#marginMs - (mayExceed ? MARGIN_MS : DECIDE_AHEAD_MS);
       this.wakeAt = now < decideFrom ? decideFrom : decideBy;
       return isMet && now >= decideFrom
         ? { decision: 'commit', at, reason: preparedText + this.#approval, timedOut: false }
@@ -125,7 +146,7 @@ export class Ballot {
     }
     // With an automatic T, wait for the quorum until the timeout, and then briefly for the remaining members.
     this.wakeAt = this.#timeoutAt;
-    if (!isMet) return now >= this.#timeoutAt ? abort(`${preparedText} within the time limit, and ${quorumText}`, true) : null;
+    if (!isMet) return now >= this.#timeoutAt ? abort(`${preparedText} within the time limit, and ${unmetText}`, true) : null;
     this.#metAt ??= now;
     const { isCold, leadMs } = this.#forecast;
     const graceMs = isCold ? Math.max(COLD_STRAGGLER_MS, this.#metAt - this.openedAt) : Math.max(STRAGGLER_MS, leadMs / 4);
@@ -142,8 +163,14 @@ export class Ballot {
   }
 
   #isQuorum(ready: number, invited: number): boolean {
-    // The tolerance absorbs floating-point error: 7 of 100 must meet a quorum of 0.07, but 0.07 * 100 is slightly above 7.
-    const rule = { readyMin: this.#quorum - 1e-12, conflictMax: 1, transitMax: 1 };
-    return trinaryQuorum({ invited, ready, conflict: 0, transit: 0 }, rule).decision === 'PROCEED';
+    return ready >= (this.#quorum - TOLERANCE) * invited;
   }
+}
+
+function exceeds(count: number, share: number, invited: number): boolean {
+  return count > (share + TOLERANCE) * invited;
+}
+
+function formatShare(share: number): string {
+  return `${Number((share * 100).toFixed(6))} %`;
 }

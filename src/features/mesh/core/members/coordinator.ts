@@ -23,7 +23,7 @@ import { Root } from './root.ts';
 import { type Member, Roster } from './roster.ts';
 import { type RootLink, type Sector, SectorRun } from './sector-run.ts';
 import { SectorStore } from './sector-store.ts';
-import type { MemberInfo, MemberSelection, SurveyAnswer, SurveyRequest } from './types.ts';
+import type { MemberConflict, MemberInfo, MemberSelection, SurveyAnswer, SurveyRequest } from './types.ts';
 import { isFrame, isHostMessage } from './validate.ts';
 
 /**
@@ -103,6 +103,10 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
     return this.#sector.roster.names();
   }
 
+  conflicts(): MemberConflict[] {
+    return this.#sector.roster.conflicts();
+  }
+
   actingOn(action: string): Member[] {
     return this.#sector.roster.select({ action });
   }
@@ -157,7 +161,13 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
         return names.length > 0 ? emit({ type: 'tripped', names }) : undefined;
       }
       case 'isolate':
-        this.#sector.roster.isolateName(input.name, { reason: input.reason });
+        this.#sector.roster.isolateName(input.name, {
+          reason: input.reason,
+          ...(input.conflict && { conflict: input.conflict }),
+        });
+        return this.#sector.store.touch();
+      case 'update-conflicts':
+        for (const conflict of input.conflicts) this.#sector.roster.updateConflict(conflict, input.isResolved);
         return this.#sector.store.touch();
       case 'shared-quarantine':
         return this.#sector.roster.setSharedQuarantine(input.name, input.quarantine);

@@ -75,6 +75,7 @@ export class HostRun {
   /** Counts of the members that are prepared, that have withdrawn, and that have finished. */
   #prepared = 0;
   #declined = 0;
+  #conflicts = 0;
   #done = 0;
   #committed = 0;
   readonly #remote: RemotePath | undefined;
@@ -177,6 +178,7 @@ export class HostRun {
       this.#finish(member);
     } else if (phase === 'preparing' && input.type === 'threw') {
       Object.assign(result, failureKind(input));
+      if (input.conflict !== undefined) this.#conflicts += 1;
       this.#withdraw(member, 'failed', truncateWithLength(input.reason, REASON_LENGTH_MAX));
     }
   }
@@ -200,7 +202,8 @@ export class HostRun {
     this.#aborts.clear();
     if (now >= this.#voteAt()) {
       const progress = this.#committed > 0 && { committed: this.#committed };
-      this.#send({ type: 'votes', run: operation.run, prepared: this.#prepared, declined: this.#declined, ...progress });
+      const votes = { prepared: this.#prepared, declined: this.#declined, conflicts: this.#conflicts };
+      this.#send({ type: 'votes', run: operation.run, ...votes, ...progress });
       this.#hasNewVotes = false;
       this.#votedAt = now;
     }

@@ -14,6 +14,7 @@ import type {
   ActRequest,
   ActResult,
   EnrolledSelection,
+  MemberConflict,
   MemberSpec,
   OperationRecords,
   Quarantine,
@@ -186,7 +187,9 @@ export type CoordinatorInput =
   /** The outcomes of a scatter-gather's calls, for the circuit breakers. */
   | { readonly type: 'answered'; readonly calls: readonly { readonly name: string; readonly isFault: boolean }[] }
   /** Quarantines a name on this node until it is healed. */
-  | { readonly type: 'isolate'; readonly name: string; readonly reason: string }
+  | { readonly type: 'isolate'; readonly name: string; readonly reason: string; readonly conflict?: MemberConflict }
+  /** Replaces open conflicts, or ends them and their members' quarantines. */
+  | { readonly type: 'update-conflicts'; readonly conflicts: readonly MemberConflict[]; readonly isResolved: boolean }
   /** Starts or ends the quarantine of a connected member that the driver stores for all nodes. */
   | { readonly type: 'shared-quarantine'; readonly name: string; readonly quarantine: Quarantine | null }
   /** A member query. Without a root, it covers only this sector. */

@@ -56,6 +56,8 @@ export interface Votes {
   readonly prepared: number;
   /** Members that will not commit. */
   readonly declined: number;
+  /** The declined members that reported a conflict. Without it, they all count as conflicts. */
+  readonly conflicts?: number;
   /** From a sector: how many of the prepared members are remote, by the time that a decision takes to reach them. */
   readonly remote?: RemoteDelays;
   /** From a sector: the time that it needs to send a decision to all its hosts, on top of their delays. */
@@ -217,6 +219,7 @@ export type RootToSector =
       readonly wantsPresence?: boolean;
       readonly required?: MemberScope;
       readonly isDelivery?: boolean;
+      readonly isResolution?: boolean;
     }
   | Plan
   | Decide

@@ -36,7 +36,16 @@ const INVITE_MS = 5_000;
 const RESUME_MS = 15_000;
 const ROOT_CHANGED = 'the root changed before the decision';
 /** The request options that are stored as the begin record's `terms`, so that another root can decide the vote. */
-const VOTE_OPTION_KEYS = ['at', 'quorum', 'timeoutMs', 'marginMs', 'approvedBy', 'waitsForAll'] as const;
+const VOTE_OPTION_KEYS = [
+  'at',
+  'quorum',
+  'conflictMax',
+  'transitMax',
+  'timeoutMs',
+  'marginMs',
+  'approvedBy',
+  'waitsForAll',
+] as const;
 const STORE_RETRY_MS = 500;
 const STORE_ATTEMPTS = 20;
 const EXTRA_MS_MAX = 10_000;
@@ -69,6 +78,7 @@ interface Part {
   invited: number;
   prepared: number;
   declined: number;
+  conflicts: number;
   /** The prepared members that are remote. */
   remote: RemoteDelays;
   fanOutMs: number;
@@ -150,6 +160,7 @@ export class RootOperation {
         ...(this.#enrolled.length > 0 && { wantsPresence: true }),
         ...(requireAll === true && scope && { required: scope }),
         ...(isDelivery === true && { isDelivery }),
+        ...(this.#request!.request.isResolution === true && { isResolution: true }),
       };
       if (part.offer === undefined) sectors.send(node, { type: 'invite', run, id: this.#id, selection, ...options });
     } else if (this.#phase === 'voting') {
@@ -177,8 +188,8 @@ export class RootOperation {
     if (message.type === 'forgotten') {
       part.isForgotten = true;
     } else if (message.type === 'votes') {
-      const { prepared, declined, remote = [], fanOutMs = 0, committed } = message;
-      Object.assign(part, committed === undefined ? { prepared, declined, remote, fanOutMs } : { committed });
+      const { prepared, declined, conflicts = declined, remote = [], fanOutMs = 0, committed } = message;
+      Object.assign(part, committed === undefined ? { prepared, declined, conflicts, remote, fanOutMs } : { committed });
     } else if (message.type === 'offer') {
       if (this.#phase === 'inviting') {
         Object.assign(part, { offer: message, invited: message.invited, present: this.#root.presentOn(node) });
@@ -422,10 +433,11 @@ export class RootOperation {
     const { absent, terms, at } = this.#begin!;
     if (this.#cancelReason !== undefined) return this.#abort(this.#cancelReason);
     // Requested names that no active member has (`absent`) count as invited, and so against the quorum.
-    const count = { invited: absent.length, prepared: 0, pending: 0, fanOutMs: 0 };
+    const count = { invited: absent.length, prepared: 0, conflicts: 0, pending: 0, fanOutMs: 0 };
     const remote: [delayMs: number, members: number][] = [];
     for (const [node, part] of this.#parts) {
       count.invited += part.invited;
+      count.conflicts += part.conflicts;
       if (part.offer === undefined || part.isForgotten || this.#root.isGone(node, now)) continue;
       count.prepared += part.prepared;
       count.fanOutMs = Math.max(count.fanOutMs, part.fanOutMs);
@@ -504,6 +516,7 @@ function newPart(invited: number): Part {
     invited,
     prepared: 0,
     declined: 0,
+    conflicts: 0,
     remote: [],
     fanOutMs: 0,
     committed: 0,

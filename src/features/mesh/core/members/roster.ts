@@ -12,7 +12,7 @@ import { clampLog, quantileStep } from '../quantiles.ts';
 import { type Cluster, Clusters } from './clusters.ts';
 import { LOST_MS } from './health.ts';
 import type { HostResult } from './messages.ts';
-import type { MemberSelection, MemberSpec, Quarantine, SectorHealthReport, SectorRecord } from './types.ts';
+import type { MemberConflict, MemberSelection, MemberSpec, Quarantine, SectorHealthReport, SectorRecord } from './types.ts';
 
 const FAULTS_BEFORE_QUARANTINE = 3;
 /** The share of members that should be prepared within their lead. */
@@ -65,6 +65,7 @@ export function isQuarantined(member: Member): boolean {
  */
 function withoutMemberText({ reason, conflict }: Quarantine): Quarantine {
   if (conflict === undefined) return { reason };
+  if (conflict.heldBy === 'peers') return { reason, conflict };
   const detail = `see the result of the operation ${conflict.operation}`;
   return { reason: `${conflict.type}: ${detail}`, conflict: { ...conflict, detail } };
 }
@@ -225,6 +226,31 @@ export class Roster {
     else this.isolate(member, quarantine);
   }
 
+  /** Quarantines a member for a conflict. If it was quarantined during the action, resolving the conflict must not release it. */
+  reportConflict(member: Member, conflict: MemberConflict): void {
+    const earlier = this.#quarantines.get(member.name);
+    if (earlier?.conflict?.heldBy !== undefined) return;
+    const isHeld = earlier !== undefined && earlier.conflict === undefined;
+    const reason = `${conflict.type}: ${conflict.detail}`;
+    this.isolate(member, { reason, conflict: isHeld ? { ...conflict, heldBy: 'operator' } : conflict });
+  }
+
+  /** The open conflicts, also of members that are not connected. */
+  conflicts(): MemberConflict[] {
+    return [...this.#quarantines.values()].flatMap(({ conflict }) => conflict ?? []);
+  }
+
+  /** Replaces the member's open conflict from the same operation, or ends it and its quarantine. */
+  updateConflict(conflict: MemberConflict, isResolved: boolean): void {
+    const { member: name } = conflict;
+    const quarantine = this.#quarantines.get(name);
+    if (quarantine?.conflict?.operation !== conflict.operation) return;
+    if (!isResolved) return this.isolateName(name, { ...quarantine, conflict });
+    this.#quarantines.delete(name);
+    const member = this.#members.get(name);
+    if (member !== undefined) Object.assign(member, { faults: 0, quarantine: null });
+  }
+
   /** Starts or ends a quarantine that is stored elsewhere. Any other quarantine of the member stays. */
   setSharedQuarantine(name: string, quarantine: Quarantine | null): void {
     const member = this.#members.get(name);
@@ -235,7 +261,12 @@ export class Roster {
 
   /** Quarantines the selected members, and returns those that had no stored quarantine before. */
   quarantine(selection: MemberSelection): Member[] {
-    const members = this.select(selection).filter(({ name }) => !this.#quarantines.has(name));
+    const selected = this.select(selection);
+    for (const name of [...selected.map((member) => member.name), ...(selection.members ?? [])]) {
+      const conflict = this.#quarantines.get(name)?.conflict;
+      if (conflict !== undefined) this.updateConflict({ heldBy: 'operator', ...conflict }, false);
+    }
+    const members = selected.filter(({ name }) => !this.#quarantines.has(name));
     for (const member of members) this.isolate(member, { reason: 'an operator quarantined it' });
     return members;
   }

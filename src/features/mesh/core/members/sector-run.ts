@@ -62,6 +62,7 @@ interface Group {
   readonly results: MemberResult[];
   prepared: number;
   declined: number;
+  conflicts: number;
   committed: number;
   remote: RemotePath | undefined;
   /** Whether the host was sent a decision to commit. */
@@ -94,6 +95,7 @@ export class SectorRun {
   /** By host, the `prepare` messages that wait for the delivery of a current value. */
   readonly #held = new Map<string, Prepare>();
   readonly #isDelivery: boolean;
+  readonly #isResolution: boolean;
   #commit: Commit | undefined;
   #isDecided = false;
   #giveUpAt = Infinity;
@@ -109,6 +111,7 @@ export class SectorRun {
     const { run, id, selection, obeysBreakers = false, required } = invite;
     this.present = invite.wantsPresence === true ? sector.roster.names() : undefined;
     this.#isDelivery = invite.isDelivery ?? false;
+    this.#isResolution = invite.isResolution ?? false;
     this.#origin = { ...via.link.clock(now), at: now };
     this.#sector = sector;
     this.via = via;
@@ -116,7 +119,7 @@ export class SectorRun {
     this.#action = selection.action;
     this.forgetAt = now + RETENTION_MS;
     const matching = sector.roster.select(selection);
-    const healthy = matching.filter((member) => !isQuarantined(member));
+    const healthy = this.#isResolution ? matching : matching.filter((member) => !isQuarantined(member));
     const { invited, refusal } = this.#limitFunctions(obeysBreakers ? sector.roster.clusters.admit(healthy, now) : healthy);
     for (const member of invited) {
       if (!this.#groups.has(member.host)) {
@@ -125,6 +128,7 @@ export class SectorRun {
           results: [],
           prepared: 0,
           declined: 0,
+          conflicts: 0,
           committed: 0,
           remote: sector.remotePaths.get(member.host),
           mayCommit: false,
@@ -278,6 +282,7 @@ export class SectorRun {
       if (group.remote?.isFunction === true) group.remote = this.#sector.remotePaths.get(host);
       group.prepared = message.prepared;
       group.declined = message.declined;
+      group.conflicts = Math.min(message.conflicts ?? Infinity, message.declined);
       if (group.remote !== undefined) group.committed = message.committed ?? 0;
       return true;
     }
@@ -295,7 +300,7 @@ export class SectorRun {
       group.results.push({ name, ...rest, node: this.#sector.node });
       if (!this.#isDelivery) this.#noteCommit(member, result);
       // A bad current value must not get a member quarantined, and so keep the corrected one from it.
-      if (!this.#isDelivery || result.conflict !== undefined) this.#observe(member, result, now);
+      if (!this.#isDelivery || (result.conflict !== undefined && !this.#isResolution)) this.#observe(member, result, now);
     }
     if (group.results.length === group.members.length) {
       group.committed = group.results.filter(({ outcome }) => outcome === 'committed').length;
@@ -328,10 +333,12 @@ export class SectorRun {
     if (this.#hasNewVotes && !this.#isDecided) {
       let prepared = 0;
       let declined = 0;
+      let conflicts = 0;
       for (const group of this.#groups.values()) {
         // If a host has results before the decision, it has given up, so all its members count as declined.
         prepared += group.results.length > 0 ? 0 : group.prepared;
         declined += group.results.length > 0 ? group.members.length : group.declined;
+        conflicts += group.conflicts;
       }
       if (prepared + declined < invited && now < this.#votedAt + VOTE_INTERVAL_MS) return;
       this.via.send({
@@ -339,6 +346,7 @@ export class SectorRun {
         run,
         prepared,
         declined,
+        conflicts,
         fanOutMs: this.#fanOutMs,
         ...(remoteMs !== undefined && { remote: this.#preparedDelays() }),
       });
@@ -453,8 +461,8 @@ export class SectorRun {
     const isNewlyQuarantined = roster.observe(member, this.#action, result, this.#groups.get(member.host)!.waitedMs);
     if (type !== undefined) {
       const sector = roster.clusters.sector.name;
-      const conflict = { member: name, sector, type, detail, operation: this.id, at: now, priority: conflictPriority(type, 1) };
-      roster.isolate(member, { reason: `${type}: ${detail}`, conflict });
+      const origin = { action: this.#action, operation: this.id, at: now };
+      roster.reportConflict(member, { member: name, sector, type, detail, ...origin, priority: conflictPriority(type, 1) });
     } else if (fault !== undefined || result.prepareMs !== undefined) {
       this.#calls.push({ cluster: member.cluster, isFault: fault !== undefined });
     }

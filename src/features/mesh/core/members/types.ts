@@ -120,7 +120,7 @@ export interface ClusterSummary {
   readonly breaker: 'closed' | 'open' | 'half-open';
 }
 
-/** A member's report that an action contradicts its own state. */
+/** A member's report that an action contradicts its own state, or the finding that its answers contradict its peers'. */
 export interface MemberConflict {
   /** The member's name. */
   readonly member: string;
@@ -136,6 +136,12 @@ export interface MemberConflict {
   readonly at: number;
   /** From 1 (low) to 4 (critical), by its type. */
   readonly priority: number;
+  /** The type of the operation's contract. */
+  readonly action?: string;
+  /** Set if the member may not resolve it: an `operator` has also quarantined the member, or it has contradicted its `peers`. */
+  readonly heldBy?: 'operator' | 'peers';
+  /** When it was escalated, in milliseconds since the epoch. */
+  readonly escalatedAt?: number;
 }
 
 /** The health of the members of one node. */
@@ -269,6 +275,9 @@ export interface ActRequest extends MemberSelection {
   readonly at?: number;
   /** The share of invited members that must have prepared, from 0 to 1. Default 0.95. */
   readonly quorum?: number;
+  /** The largest shares of invited members that may be in conflict, and that may not have voted at the decision. Default 1. */
+  readonly conflictMax?: number;
+  readonly transitMax?: number;
   /** How far from T a commit counts as inside the window, in milliseconds. Default 50. */
   readonly windowMs?: number;
   /**
@@ -291,6 +300,8 @@ export interface ActRequest extends MemberSelection {
   readonly keep?: boolean;
   /** Whether it delivers a current value. Newer actions wait for it, and a failure does not count against the member. */
   readonly isDelivery?: boolean;
+  /** Whether it is a delivery that asks members to resolve their conflicts. It invites them although they are quarantined. */
+  readonly isResolution?: boolean;
   /** Whether it is a phase of a cascade. Its decision is then given no more time to travel than its vote took. */
   readonly isPhase?: boolean;
   /** Waits for every member until the time limit, even if the quorum does not need it. */
@@ -401,7 +412,10 @@ export interface BeginRecord {
    * The options that a new root needs to finish the vote if the first root fails. Without them, the new root aborts the
    * operation.
    */
-  readonly terms?: Pick<ActRequest, 'at' | 'quorum' | 'timeoutMs' | 'marginMs' | 'approvedBy' | 'waitsForAll'> & {
+  readonly terms?: Pick<
+    ActRequest,
+    'at' | 'quorum' | 'conflictMax' | 'transitMax' | 'timeoutMs' | 'marginMs' | 'approvedBy' | 'waitsForAll'
+  > & {
     readonly askedAt: number;
   };
 }

@@ -69,6 +69,6 @@ const RESULT = shape({
 const MESSAGES = new Map<unknown, Check>([
   ['join', shape({ members: list(SPEC) })],
   ['leave', shape({ members: list(text) })],
-  ['votes', shape({ run: text, prepared: count, declined: count, committed: optional(count) })],
+  ['votes', shape({ run: text, prepared: count, declined: count, conflicts: optional(count), committed: optional(count) })],
   ['report', shape({ run: text, members: list(RESULT), decisionLateMs: duration })],
 ]);
