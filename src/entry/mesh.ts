@@ -53,9 +53,5 @@ export type {
   GatherResult,
   HedgeOptions,
 } from '../platform/gather-types.ts';
-export { openMesh } from '../compat/mesh/open.ts';
-export { Desk } from './desk.ts';
-export type { LiveMesh, MeshOptions, AskOptions, WorkOptions, AgentAnswer } from '../compat/mesh/live-mesh.ts';
-export type { AgentProgram, AgentActions, AgentCall } from '../compat/mesh/io/index.ts';
 
 export * from './contracts-and-errors.ts';

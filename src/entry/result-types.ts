@@ -1,11 +1,5 @@
 /** Types of the nested results and rarely used options of the public API. The API reference does not describe them one by one. */
 export type { Release } from '../features/fleet/engine/core/index.ts';
-export type { MeshStatus, Incident, Job, OnCallPerson, Calibration } from '../compat/mesh/core/index.ts';
-export type { MeshFigures, Begun, Cascade, Told, Where } from '../compat/mesh/live-mesh.ts';
-export type { MeshCommandReply, MeshCommandRequest } from '../compat/mesh/commands.ts';
-export type { Kpi, Kpis } from '../compat/mesh/kpis.ts';
-export type { ClassPicture, OperationPicture } from '../compat/mesh/monitor.ts';
-export type { MeshReport, Moment, Said } from '../compat/mesh/report.ts';
 export type { MemoryIdentity } from '../features/memory/open.ts';
 export type {
   SwarmView,

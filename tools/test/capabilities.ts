@@ -28,14 +28,13 @@ const PATTERNS = {
     'examples/memory/**',
   ],
   mesh: [
-    'src/compat/mesh/**',
     '{src,test}/features/{mesh,shards}/**',
     '{src,test}/features/fleet/{mesh,shards}/**',
     'test/{chaos,cluster,manual,features/fleet}/{mesh*,gather,shards}',
     'test/chaos/liars',
     'test/real/{member-*,python-member}',
     'test/manual/{coordinated-actions,guides-mesh,scatter-gather}',
-    'examples/{incident,mesh,mesh-30k,quorum-vote}/**',
+    'examples/{incident,mesh,quorum-vote}/**',
   ],
   surfaces: [
     '{src,test}/surfaces/**',

@@ -30,7 +30,6 @@ export const MEDIUM: readonly string[] = [
   'test/features/fleet/mesh/resilience.test.ts',
   'test/features/fleet/engine/{budgets,canary,command,replay-data,replay-lint,stored-values}.test.ts',
   'test/features/memory/{conflicts,notes,sync-auth,transfer,yjs}.test.ts',
-  'test/features/mesh/{liars,operations,stories}.test.ts',
   'test/features/run/{apply-change,evidence-settings,pull-request-template,secret-changes,task-change}.test.ts',
   'test/features/run/checks/{landed-checks,node-test-events,vet}.test.ts',
   'test/features/run/evidence/actor-properties.test.ts',
@@ -64,7 +63,7 @@ export const SLOW: readonly string[] = [
   'test/features/fleet/engine/{approvals,calls,compensations,data,default-steps,explicit-identity,lost-waits,map,parallel-steps,plain-promises,recovery,retention,steps,storm-handlers}.test.ts',
   'test/runtime/store/prune.test.ts',
   'test/features/shards/{halts,requests}.test.ts',
-  'test/surfaces/cli/{home,mesh-module,plain-output,soak,up}.test.ts',
+  'test/surfaces/cli/{home,plain-output,soak,up}.test.ts',
   'test/manual/*.test.ts',
   'test/features/llm/*.test.ts',
   'test/{features/fleet,surfaces/cli}/project/*.test.ts',
@@ -82,7 +81,6 @@ export const SLOW: readonly string[] = [
   'test/features/memory/consensus/{group,simulation}.test.ts',
   'test/features/memory/{aged,configurations,for-user,forget,forget-runs,separation,instances,model,places,processes,recall-store,runs,scale,secrecy,semantic,sync,uncommitted-learns,vectors,verify}.test.ts',
   'test/features/fleet/mesh/{absent,act,cascade,duplicates,enrolment,failed-writes,functions,handlers,join,keys,person,remote,reports,verbs}.test.ts',
-  'test/features/mesh/{awaited-calls,isolation,live,module,sentences-live,two-phase}.test.ts',
   'test/features/forges/{github,github-base,github-tokens,gitlab,gitlab-watch,linear}.test.ts',
   'test/features/models/run.test.ts',
   'test/features/run/model-agent/servers.test.ts',
@@ -109,15 +107,14 @@ export const SLOW: readonly string[] = [
   'test/tools/test-runner.test.ts',
 ];
 
-/** Never in `npm test`, and with longer time limits: outside programs, killed processes, live meshes. */
+/** Never in `npm test`, and with longer time limits: outside programs, killed processes. */
 export const LONG: readonly string[] = [
   'examples/delegation/demonstration.test.ts',
-  'examples/{incident,mesh,mesh-30k}/main.test.ts',
+  'examples/{incident,mesh}/main.test.ts',
   'examples/{trading,watch}/main.test.ts',
   'test/operations/watch{,-linear,-provider,-restarts,-waits}.test.ts',
   'test/features/fleet/engine/killed.test.ts',
   'test/features/memory/{commands,cutting-world}.test.ts',
-  'test/features/mesh/{cascade,halted,interrupted,known}.test.ts',
   'test/features/run/checks/{jobs,languages,linted-builds,verification}.test.ts',
   'test/features/run/kill/{crash,elsewhere,kill}.test.ts',
   'test/features/run/pains/pains.test.ts',
@@ -154,7 +151,7 @@ export const INTEROP_ONLY: readonly string[] = [
   'test/real/{watch-restore,same-test-file,member-lifecycle}.test.ts',
   // Long chaos runs.
   'test/chaos/cluster/{faults,failover/failover}.test.ts',
-  'test/chaos/{interrupted,kill,liars,memory-relay,mesh-anywhere,mesh-members,mesh-scale}.test.ts',
+  'test/chaos/{interrupted,kill,memory-relay,mesh-anywhere,mesh-members}.test.ts',
   'test/cluster/{on-call,topic-restore,topics-faults,user-model}.test.ts',
   'test/real/{watch,watch-team}.test.ts',
   // Further journeys with an outside program.
@@ -163,7 +160,7 @@ export const INTEROP_ONLY: readonly string[] = [
   // Guides and examples, from start to end.
   'test/{manual,cluster}/guides-*.test.ts',
   'test/{real/applications-guide,cluster/mesh-example}.test.ts',
-  'examples/{incident,mesh-30k,trading,watch}/main.test.ts',
+  'examples/{incident,trading,watch}/main.test.ts',
 ];
 
 /** They register global OpenTelemetry providers, so each needs a process of its own. */

@@ -3,7 +3,6 @@ import { buildAsyncApi, compareVersions, type Contract, defineContract } from '.
 import { catalogue, CATALOGUE } from './catalogue.ts';
 import * as fleet from './fleet.ts';
 import * as all from './index.ts';
-import * as mesh from './mesh.ts';
 import * as system from './system.ts';
 import { tiered } from '../../../test/seeds.ts';
 
@@ -81,39 +80,39 @@ const NUMBERS = [
   '211 fleet.intent.lead.v1',
   '212 fleet.intent.mode.v1',
   '213 fleet.intent.cancel.v1',
-  '300 mesh.state.heartbeat.v1',
-  '301 mesh.intent.coordinate.v1',
-  '302 mesh.event.ack.v1',
-  '303 mesh.event.circuit.v1',
-  '304 mesh.intent.freeze.v1',
-  '305 mesh.intent.begin.v1',
-  '306 mesh.intent.instruct.v1',
-  '307 mesh.intent.prepare.v1',
-  '308 mesh.event.prepared.v1',
-  '309 mesh.event.committed.v1',
-  '310 mesh.intent.turn.v1',
-  '311 mesh.event.tally.v1',
-  '312 mesh.event.result.v1',
-  '313 mesh.intent.retime.v1',
-  '314 mesh.intent.recount.v1',
-  '320 mesh.state.pulse.v1',
-  '321 mesh.state.host.v1',
-  '322 mesh.state.region.v1',
-  '323 mesh.event.conflict.v1',
-  '324 mesh.event.escalated.v1',
-  '325 mesh.intent.restore.v1',
-  '326 mesh.event.restored.v1',
-  '327 mesh.intent.operate.v1',
-  '328 mesh.state.beat.v1',
-  '329 mesh.intent.grow.v1',
-  '330 mesh.intent.adopt.v1',
-  '331 mesh.event.moved.v1',
-  '332 mesh.event.host-ended.v1',
-  '333 mesh.event.backed-up.v1',
-  '340 mesh.intent.on-call.v1',
-  '341 mesh.intent.assign.v1',
-  '342 mesh.intent.answer.v1',
-  '343 mesh.intent.cancel.v1',
+  '300 reserved',
+  '301 reserved',
+  '302 reserved',
+  '303 reserved',
+  '304 reserved',
+  '305 reserved',
+  '306 reserved',
+  '307 reserved',
+  '308 reserved',
+  '309 reserved',
+  '310 reserved',
+  '311 reserved',
+  '312 reserved',
+  '313 reserved',
+  '314 reserved',
+  '320 reserved',
+  '321 reserved',
+  '322 reserved',
+  '323 reserved',
+  '324 reserved',
+  '325 reserved',
+  '326 reserved',
+  '327 reserved',
+  '328 reserved',
+  '329 reserved',
+  '330 reserved',
+  '331 reserved',
+  '332 reserved',
+  '333 reserved',
+  '340 reserved',
+  '341 reserved',
+  '342 reserved',
+  '343 reserved',
   '390 flow.intent.take.v1',
   '391 flow.intent.look.v1',
   '392 flow.intent.decide.v1',
@@ -253,41 +252,11 @@ describe('built-in messages', () => {
     expect(fleet.NeedIntent.check({ sender: 'a', need_id: 'n', need_type: 'x', urgency: 'soon' })).toBe(false);
   });
 
-  it('mesh messages keep their field names', () => {
-    const impedance = {
-      agent_class: 'D',
-      sector_id: 's1',
-      cluster_id: 'c1',
-      current_latency_ms: 20,
-      current_processing_ms: 5,
-      current_queue_depth: 0,
-      impedance_score: 25,
-      reliability_score: 999,
-      drift_coefficient: 1,
-      operational_state: 'active',
-      current_context_hash: 'a'.repeat(64),
-      capabilities: ['vision'],
-    };
-    accepted(mesh.HeartbeatState, { agent_id: 'a17', timestamp: 1, impedance });
-    accepted(mesh.CoordinateIntent, {
-      message_id: 'm1',
-      target_arrival_time: 1000,
-      compensation: [{ agent_id: 'a17', lead_time_ms: 400, expected_processing_ms: 5, confidence: 900 }],
-      verb: 'act',
-      payload: null,
-    });
-    const ack = { message_id: 'm1', agent_id: 'a17', actual_arrival_time: 1001, processing_time_ms: 5 };
-    for (const trinary_state of [1, 0, -1]) accepted(mesh.AcknowledgeEvent, { ...ack, trinary_state });
-    expect(mesh.AcknowledgeEvent.check({ ...ack, trinary_state: 2 })).toBe(false);
-    accepted(mesh.CircuitEvent, { action: 'HALF_OPEN', scope: 'sector', target_id: 's12', reason: 'errors' });
-    accepted(mesh.FreezeIntent, { scope: 'global', preserve_state_to: '/mesh/frozen' });
-  });
-
   it('system messages are found by both spellings of their older names', () => {
     expect(system.resolveAlias('system.halt.intent')).toEqual({ type: 'system.intent.halt.v1', about: null });
     expect(system.resolveAlias('system.resume.intent')).toEqual({ type: 'system.intent.resume.v1', about: null });
     const peers = ['OFFER', 'NEED', 'REQUEST', 'STATE_DELTA', 'HANDOFF'];
-    for (const name of [...peers, 'HEARTBEAT', 'COORDINATE', 'ACK', 'CIRCUIT', 'FREEZE']) {
+    for (const name of peers) {
       expect(contracts.map(({ type }) => type)).toContain(system.resolveAlias(name)?.type);
     }
     for (const name of ['audit.event.order', 'order.audit']) {

@@ -11,7 +11,6 @@ import * as marketdata from './marketdata.ts';
 import * as memory from './memory.ts';
 import * as consensus from './memory-consensus.ts';
 import * as sync from './memory-sync.ts';
-import * as mesh from './mesh.ts';
 import * as system from './system.ts';
 import * as trading from './trading.ts';
 import * as work from './work.ts';
@@ -67,39 +66,7 @@ export const CATALOGUE: readonly (readonly [number: number, contract: Contract])
   [212, fleet.ModeIntent],
   [213, fleet.CancelIntent],
 
-  [300, mesh.HeartbeatState],
-  [301, mesh.CoordinateIntent],
-  [302, mesh.AcknowledgeEvent],
-  [303, mesh.CircuitEvent],
-  [304, mesh.FreezeIntent],
-  [305, mesh.BeginIntent],
-  [306, mesh.InstructIntent],
-  [307, mesh.PrepareIntent],
-  [308, mesh.PreparedEvent],
-  [309, mesh.CommittedEvent],
-  [310, mesh.TurnIntent],
-  [311, mesh.TallyEvent],
-  [312, mesh.ResultEvent],
-  [313, mesh.RetimeIntent],
-  [314, mesh.RecountIntent],
-  [320, mesh.PulseState],
-  [321, mesh.HostStateReport],
-  [322, mesh.RegionStateReport],
-  [323, mesh.ConflictEvent],
-  [324, mesh.EscalatedEvent],
-  [325, mesh.RestoreIntent],
-  [326, mesh.RestoredEvent],
-  [327, mesh.OperateIntent],
-  [328, mesh.BeatState],
-  [329, mesh.GrowIntent],
-  [330, mesh.AdoptIntent],
-  [331, mesh.MovedEvent],
-  [332, mesh.HostEndedEvent],
-  [333, mesh.BackedUpEvent],
-  [340, mesh.OnCallIntent],
-  [341, mesh.AssignIntent],
-  [342, mesh.AnswerIntent],
-  [343, mesh.CancelIntent],
+  // 300 to 343 are reserved.
 
   [390, flow.TakeIntent],
   [391, flow.LookIntent],

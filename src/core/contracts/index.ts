@@ -6,7 +6,6 @@ export * as memory from './memory.ts';
 export * as memoryConsensus from './memory-consensus.ts';
 export * as memoryMetadata from './memory-metadata.ts';
 export * as memorySync from './memory-sync.ts';
-export * as mesh from './mesh.ts';
 export * as system from './system.ts';
 export * as trading from './trading.ts';
 export * as host from './host.ts';

@@ -137,11 +137,6 @@ const FIXED_ALIASES: Readonly<Record<string, string>> = {
   REQUEST: 'fleet.intent.request.v1',
   STATE_DELTA: 'fleet.state.delta.v1',
   HANDOFF: 'fleet.intent.handoff.v1',
-  HEARTBEAT: 'mesh.state.heartbeat.v1',
-  COORDINATE: 'mesh.intent.coordinate.v1',
-  ACK: 'mesh.event.ack.v1',
-  CIRCUIT: 'mesh.event.circuit.v1',
-  FREEZE: 'mesh.intent.freeze.v1',
 };
 const AGENT = '([a-z0-9_][a-z0-9_-]{0,127})';
 const PER_AGENT_ALIASES: readonly (readonly [form: RegExp, type: string])[] = [

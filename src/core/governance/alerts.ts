@@ -231,15 +231,6 @@ export const ALERT_RULES: readonly AlertRule[] = [
     intervals: 1,
     says: 'an actor threw an error and was reloaded from its stored state (failures: {value})',
   },
-  {
-    name: 'mesh-lost-agents',
-    severity: 'page',
-    metric: 'skein_mesh_lost_permille',
-    of: 'value',
-    above: 400,
-    intervals: 2, // a restarting thread makes its agents unavailable for a few seconds
-    says: '{value}/1000 of the mesh agents are lost: only critical commands start, and commands to all agents need confirmation',
-  },
 ];
 
 export interface Alert {

@@ -6,9 +6,7 @@ import { hash } from 'node:crypto';
 import { readdir, readFile } from 'node:fs/promises';
 import { basename, extname } from 'node:path';
 import { brotliDecompressSync } from 'node:zlib';
-import { AGENT_STATES } from '../../compat/mesh/monitor.ts';
-import type { BootData } from './page/cells.ts';
-import { palette, TOKENS } from './theme.ts';
+import { TOKENS } from './theme.ts';
 
 /**
  * The page's URLs are relative, so that it works under any path of a proxy. That path must end with a slash, and only the browser
@@ -83,14 +81,11 @@ async function loadFiles(): Promise<Files> {
   return new Map(await Promise.all((await readdir(directory)).map(read)));
 }
 
-/** The labels of a mesh's agent classes, by class number. */
-const CLASSES = ['A edge', 'B serverless', 'C persistent', 'D GPU', 'E local', 'F people'];
-const BOOT: BootData = { palettes: [palette(0), palette(1)], states: AGENT_STATES, classes: CLASSES };
 const ICON = encodeURIComponent(
   '<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 16 16"><path d="M13 8h0M8 5h0M8 11h0M3 2h0M3 14h0" stroke="#3d8fb0" stroke-width="4" stroke-linecap="round"/></svg>',
 );
 const PAGE = `<!doctype html>
-<html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1"><title>Skein console</title><link rel="icon" href="data:image/svg+xml,${ICON}"><script>${ADD_SLASH}</script><link rel="stylesheet" href="console.css"><script type="application/json" id="boot">${JSON.stringify(BOOT)}</script><script type="module" src="page/app.js"></script></head>
+<html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1"><title>Skein console</title><link rel="icon" href="data:image/svg+xml,${ICON}"><script>${ADD_SLASH}</script><link rel="stylesheet" href="console.css"><script type="module" src="page/app.js"></script></head>
 <body><div id="app"></div><noscript>The console needs JavaScript; skein top and skein status show the same in a terminal.</noscript></body></html>
 `;
 

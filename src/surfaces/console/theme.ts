@@ -1,5 +1,4 @@
 /** The colours of the console and the HTML report, for the light and the dark theme. */
-import { SHADES } from './page/cells.ts';
 
 /**
  * The light and the dark value of each CSS custom property.
@@ -37,40 +36,3 @@ export const TOKENS: Readonly<Record<string, readonly [light: string, dark: stri
   old: ['#eceff1', '#181d22'],
   'old-word': ['#d5dbdf', '#333d45'],
 };
-
-/**
- * The colour token for each state of a mesh agent, indexed by state number. The states are ready, transit, conflict, frozen, lost
- * and person. A lost agent uses the token `ghost`, and a person uses the token `lost`.
- */
-const COLORS = ['ready', 'transit', 'conflict', 'frozen', 'ghost', 'lost'] as const;
-
-/**
- * The `#rrggbb` colours of the mesh map's pixels: the background, and then `SHADES` shades for each agent state. `theme` is 0 for
- * light and 1 for dark.
- */
-export function palette(theme: 0 | 1): readonly string[] {
-  const bg = TOKENS['bg']![theme];
-  return [
-    bg,
-    ...COLORS.flatMap((name, state) =>
-      Array.from({ length: SHADES }, (_, shade) => {
-        const full = TOKENS[name]![theme];
-        // State 5 is a person, who takes no part in timed operations and is dimmed. Only state 0 (ready) has different shades.
-        if (state === 5) return mix(full, bg, 0.45);
-        return state === 0 ? mix(full, bg, 0.5 + shade / (2 * (SHADES - 1))) : full;
-      }),
-    ),
-  ];
-}
-
-/** Blends two `#rrggbb` colours. `share` is the weight of the first, from 0 to 1. */
-function mix(color: string, other: string, share: number): string {
-  const part = (text: string, at: number): number => Number.parseInt(text.slice(at, at + 2), 16);
-  return `#${[1, 3, 5]
-    .map((at) =>
-      Math.round(part(color, at) * share + part(other, at) * (1 - share))
-        .toString(16)
-        .padStart(2, '0'),
-    )
-    .join('')}`;
-}

@@ -3,7 +3,6 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { isChange } from '../../../src/features/mesh/natural-language/calls.ts';
 import { nearestCommands, parseSentence } from '../../../src/features/mesh/natural-language/grammar.ts';
-import { listTargets } from '../../../src/compat/mesh/natural-language/references.ts';
 import { scaled, SEED, tiered } from '../../seeds.ts';
 import { NO, REFUSED, UNDERSTOOD, YES } from './sentences-table.ts';
 
@@ -63,10 +62,4 @@ test('long and repetitive natural-language commands are refused', () => {
 test('the refusal of a natural-language command names its cause and the nearest commands, without guessing a target', () => {
   expect(parseSentence('freeze sector 1 if it is slow').why).toBe('conditions and times are not supported');
   expect(nearestCommands('stop the mesh')).toEqual(['skein halt TARGET', 'skein mesh down']);
-});
-
-test('every target that a natural-language command lists is parsed', () => {
-  const sectors = (...numbers) => listTargets(numbers.map((number) => `sector/${number}`));
-  expect(sectors(0, 2, 3, 4, 5, 7, 8)).toBe('sector/0, sector/2 to sector/5, sector/7, sector/8');
-  expect(listTargets(['class/A', 'class/B', 'agent/1'])).toBe('class/A, class/B, agent/1');
 });

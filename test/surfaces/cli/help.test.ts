@@ -1,7 +1,6 @@
 /** The command table against the flag parser, the implementations and the manual. */
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { MESH_STRATEGIES } from '../../../src/compat/mesh/index.ts';
 import { COMMANDS, GROUPS, REMOVED, SUGGESTIONS } from '../../../src/surfaces/cli/commands.ts';
 import { resolveSettings } from '../../../src/surfaces/cli/config/config.ts';
 import { parseFlags, SCHEMAS } from '../../../src/surfaces/shared/index.ts';

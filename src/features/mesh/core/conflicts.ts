@@ -3,16 +3,25 @@
  * already knows. This file assigns priorities and deadlines and answers queries; `conflict-handler.ts` acts on the conflicts. The
  * table `conflict` holds the immutable records, and `settled` holds one resolution for each.
  */
-import type { mesh } from '../../../core/contracts/index.ts';
 import { assert, type Json, type Millis } from '../../../core/kernel/index.ts';
 import { type TableOf, recordValue } from '../../../core/ports/tables.ts';
 
 const CONFLICT_TABLE: TableOf<'conflict', ConflictRecord> = 'conflict';
 const SETTLED_TABLE: TableOf<'settled', ConflictResolution> = 'settled';
 
-export type ConflictType = mesh.Conflict['type'];
+export type ConflictType = 'CONTEXT_DIVERGENCE' | 'DATA_CONTRADICTION' | 'TEMPORAL_PARADOX' | 'CAPABILITY_MISMATCH' | 'HASH_MISMATCH';
 
-export interface ConflictRecord extends Omit<mesh.Conflict, 'capability'> {
+interface Conflict {
+  readonly agent: number;
+  readonly type: ConflictType;
+  readonly extent: number;
+  readonly expected: string;
+  readonly received: string;
+  readonly context: number;
+  readonly capability?: string;
+}
+
+export interface ConflictRecord extends Omit<Conflict, 'capability'> {
   readonly id: string;
   readonly at: Millis;
   readonly operation: string;
@@ -104,7 +113,7 @@ export class ConflictLog {
   }
 
   /** Appends a conflict. `number` is a counter that distinguishes conflicts with the same timestamp. */
-  add(conflict: mesh.Conflict, operation: string, now: Millis, number: number): ConflictRecord {
+  add(conflict: Conflict, operation: string, now: Millis, number: number): ConflictRecord {
     const id = `${String(now).padStart(14, '0')}-${String(number).padStart(6, '0')}`;
     const priority = conflictPriority(conflict.type, conflict.extent);
     const within = RESOLVE_WITHIN[priority]!;

@@ -12,7 +12,6 @@ import { FLEET_MESSAGE_ROUTES } from './fleets/fleets-messages.ts';
 import { MEMBER_TEXT_ROUTES } from './member-texts.ts';
 import { MEMBER_ROUTES } from './members.ts';
 import { MEMORY_CHANGE_ROUTES } from './memory-changes.ts';
-import { MESH_ROUTES } from './mesh.ts';
 import { MESSAGE_PROGRESS_ROUTES } from './messages/message-progress.ts';
 import { MESSAGE_SEARCH_ROUTES } from './messages/message-search.ts';
 import { MESSAGE_ROUTES } from './messages/messages.ts';
@@ -45,7 +44,6 @@ export const ROUTES: readonly Route[] = [
   ...MEMBER_TEXT_ROUTES,
   ...RECORD_ROUTES,
   ...ME_ROUTES,
-  ...MESH_ROUTES,
   ...CODING_AGENT_ROUTES,
   ...RUN_ROUTES,
   ...PREVIEW_ROUTES,
