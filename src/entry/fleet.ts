@@ -87,6 +87,7 @@ export type {
   Debounce,
   SignalOptions,
   CallAllOptions,
+  CallOptions,
   Duration,
   MapOptions,
   RaceResult,

@@ -6,6 +6,8 @@ export type { BidContext, FleetShardOptions, ShardHandler } from '../features/fl
 export type { InstanceOptions, ShardInstance } from '../features/fleet/shards/instance-types.ts';
 export { entity } from '../features/fleet/shards/entity.ts';
 export type { Entity, EntityChange, EntityLease, EntitySnapshot } from '../features/fleet/shards/entity-types.ts';
+export { Health, type HealthGraph, type HealthReader } from '../features/fleet/shards/health.ts';
+export type { HealthNode, HealthReport, HealthStatus } from '../features/fleet/shards/health-graph.ts';
 export { IncidentStatus } from '../features/fleet/shards/incidents.ts';
 export { capabilityContract, shardFromDefinition } from '../compat/shards/from-definition.ts';
 export { offerFromFleet } from '../compat/shards/from-fleet.ts';

@@ -5,7 +5,7 @@
 import { errorMessage } from '../core/kernel/index.ts';
 import { haltedState } from '../core/protocol/halts/halt-levels.ts';
 import { withAncestors } from '../core/protocol/halts/halt-order.ts';
-import type { ScaleDecision } from '../features/fleet/index.ts';
+import type { HealthNode, ScaleDecision } from '../features/fleet/index.ts';
 import type { Deployment } from './deployment.ts';
 import { Deployments } from './deployments.ts';
 import type { Location } from './location.ts';
@@ -13,11 +13,22 @@ import type { Location } from './location.ts';
 export interface FleetShardReading {
   readonly fleet: string;
   readonly name: string;
-  readonly state: 'running' | 'stopped' | 'over budget' | 'degraded' | NonNullable<ReturnType<typeof haltedState>>;
+  readonly state:
+    | 'running'
+    | 'retiring'
+    | 'retired'
+    | 'stopped'
+    | 'over budget'
+    | 'degraded'
+    | NonNullable<ReturnType<typeof haltedState>>;
   readonly kind: string;
   readonly scope: Readonly<Record<string, string>>;
   readonly trust: number;
   readonly offers: readonly string[];
+  /** Whether it has retired, and so gets no new requests. It is `retiring` while it has unfinished messages. */
+  readonly isRetired: boolean;
+  /** The contract type with which it is retired. Absent if the code of its fleet cannot do that. */
+  readonly command?: string;
   /** The number of its unfinished messages. */
   readonly activeTasks: number;
   readonly completed: number;
@@ -29,6 +40,8 @@ export interface FleetShardReading {
     readonly active: readonly string[];
     /** Those that take no more work, and stop once their handlers have ended. */
     readonly draining: readonly string[];
+    /** By instance: the type of the contract that it serves first. General instances are left out. */
+    readonly roles: Readonly<Record<string, string>>;
     readonly lastDecision: ScaleDecision | null;
     /** The contract type that `skein shards spawn` and `retire` send. */
     readonly command: string;
@@ -37,6 +50,8 @@ export interface FleetShardReading {
 
 export interface FleetShardsReading {
   readonly fleetShards: FleetShardReading[];
+  /** The components of each fleet's health graph. */
+  readonly health: (HealthNode & { readonly fleet: string })[];
   readonly unreadable: { readonly path: string; readonly detail: string }[];
 }
 
@@ -46,7 +61,7 @@ export async function readFleetShards(
   only: string | null,
 ): Promise<FleetShardsReading> {
   const deployments = new Deployments(location);
-  const { fleetShards, unreadable }: FleetShardsReading = { fleetShards: [], unreadable: [] };
+  const { fleetShards, health, unreadable }: FleetShardsReading = { fleetShards: [], health: [], unreadable: [] };
   try {
     const clustered = await deployments.clusterFleets().catch((): readonly string[] => []); // `visit` reports the error
     await deployments.visit(
@@ -59,6 +74,7 @@ export async function readFleetShards(
         for (const { name } of flows) {
           if (name === (only ?? name) && isCluster === clustered.includes(name)) {
             fleetShards.push(...(await readShardsInFleet(deployment, name)));
+            health.push(...(await readHealthInFleet(deployment, name)));
           }
         }
       },
@@ -67,14 +83,25 @@ export async function readFleetShards(
   } finally {
     await deployments.close();
   }
-  return { fleetShards: fleetShards.toSorted((a, b) => (`${a.fleet} ${a.name}` < `${b.fleet} ${b.name}` ? -1 : 1)), unreadable };
+  return {
+    fleetShards: fleetShards.toSorted((a, b) => (`${a.fleet} ${a.name}` < `${b.fleet} ${b.name}` ? -1 : 1)),
+    health,
+    unreadable,
+  };
+}
+
+async function readHealthInFleet(deployment: Deployment, fleet: string): Promise<FleetShardsReading['health']> {
+  const stored = await deployment.fleet(fleet);
+  if (stored === null) return [];
+  const { readHealthGraph } = await import('../features/fleet/inspect/health.ts');
+  return (await readHealthGraph(stored.source)).map((node) => ({ fleet, ...node }));
 }
 
 async function readShardsInFleet(deployment: Deployment, fleet: string): Promise<FleetShardReading[]> {
   const stored = await deployment.fleet(fleet);
   if (stored === null || stored.outline.agents.every(({ shard }) => shard === undefined)) return [];
   const { readInstances } = await import('../features/fleet/inspect/states.ts');
-  const [overview, halts, pools] = await Promise.all([
+  const [overview, halts, { pools, retired }] = await Promise.all([
     stored.overview(),
     deployment.halts.active(),
     readInstances(stored.source),
@@ -90,20 +117,39 @@ async function readShardsInFleet(deployment: Deployment, fleet: string): Promise
     const hasNode = overview.cluster?.nodes.some(
       (node) => node.state !== 'dead' && labels.every(([key, value]) => node.labels[key] === value),
     );
+    const activeTasks = waiting + running + suspended + awaitingApproval;
+    const isRetired = retired.has(name);
     // Later rules override earlier ones:
     // 1. An open circuit breaker makes the shard `degraded`.
-    // 2. An exhausted budget makes it `over budget`.
+    // 2. An exhausted budget makes it `over budget`, and its retirement `retiring` or `retired`.
     // 3. If the whole fleet is not running, the shard has the fleet's state.
     // 4. The shard is `stopped` if the fleet is, or if no live node can host it. Otherwise a halt of the shard gives the state.
     let state: FleetShardReading['state'] = breaker === undefined ? 'running' : 'degraded';
     if (budget?.exhausted === true || overview.status.budget?.exhausted === true) state = 'over budget';
+    if (isRetired) state = activeTasks > 0 ? 'retiring' : 'retired';
     if (overview.state !== 'running' && overview.state !== 'partly halted') state = overview.state;
     state = hasNode === false || state === 'stopped' ? 'stopped' : (haltedState(halt, []) ?? state);
-    const activeTasks = waiting + running + suspended + awaitingApproval;
     const { instances: all = [], lastDecision = null } = pools.get(name) ?? {};
     const names = (isDraining?: true): string[] => all.filter((one) => one.isDraining === isDraining).map((one) => one.name);
-    const scaled = shard.instances && { instances: { ...shard.instances, active: names(), draining: names(true), lastDecision } };
-    const { kind, scope, trust = 1 } = shard;
-    return { fleet, name, state, kind, scope, trust, offers, activeTasks, completed, failed, ...scaled };
+    const roles = Object.fromEntries(all.flatMap((one) => (one.role === undefined ? [] : [[one.name, one.role]])));
+    const scaled = shard.instances && {
+      instances: { ...shard.instances, active: names(), draining: names(true), roles, lastDecision },
+    };
+    const { kind, scope, trust = 1, command } = shard;
+    return {
+      fleet,
+      name,
+      state,
+      kind,
+      scope,
+      trust,
+      offers,
+      isRetired,
+      ...(command !== undefined && { command }),
+      activeTasks,
+      completed,
+      failed,
+      ...scaled,
+    };
   });
 }

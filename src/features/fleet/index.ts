@@ -106,6 +106,7 @@ export { remoteAccess } from './client/remote-access.ts';
 export { type MessageProof, proveMessage } from './inspect/proof.ts';
 export type { shard } from './shards/shard.ts';
 export type { userOfCaller } from '../../migrations/features/fleet/calls/shard-callers.ts';
+export type { HealthNode } from './shards/health-graph.ts';
 export type { ScaleDecision, ScaleOutcome } from './shards/instance-types.ts';
 export { matchesAnswer, type SentMessage, withSignaturesOf } from './inspect/proof-senders.ts';
 export { proveShard } from './inspect/proof-shard.ts';

@@ -38,8 +38,12 @@ export function formatFlowDecision(body: Body): string | null {
   if (typeof body['gather'] === 'string') {
     return `the gather ${body['gather']} of ${String(body['type'])} ${body['part'] === 'begin' ? 'began' : `ended: ${preview(body['counts'])}`}`;
   }
+  if (typeof body['retired'] === 'boolean') {
+    return `shard ${String(agent)} ${body['retired'] ? 'retires' : 'returns to service'}: ${String(body['why'])}`;
+  }
   if (typeof body['scale'] === 'string') {
-    return `shard ${String(agent)} ${body['scale']}s the instance ${String(body['instance'])}: ${String(body['why'])}`;
+    const role = typeof body['role'] === 'string' ? ` for ${body['role']}` : '';
+    return `shard ${String(agent)} ${body['scale']}s the instance ${String(body['instance'])}${role}: ${String(body['why'])}`;
   }
   if (typeof message !== 'string') return null;
   if (typeof body['sent_by'] === 'string') return `message ${message} was sent by ${body['sent_by']}`;

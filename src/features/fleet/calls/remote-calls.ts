@@ -44,16 +44,17 @@ export function callMethods(
   const unwrap = ({ type, result }: Contract, value: unknown): never =>
     (result === null ? value : result.parse(value, `the result of ${type}`)) as never;
   return {
-    call: async (contract, data) =>
+    call: async (contract, data, options) =>
       isRemote(contract)
         ? unwrap(
             contract,
             await call(
               withWork(RemoteCall, { carries: contract }),
               parseGivenData(wrap(contract, data), () => accept(contract, data)),
+              options,
             ),
           )
-        : call(contract, data),
+        : call(contract, data, options),
     async callAll(contract, requests, options) {
       if (!isRemote(contract) || !Array.isArray(requests)) return callAll(contract, requests, options);
       const results = await callAll(

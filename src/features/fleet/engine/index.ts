@@ -12,6 +12,7 @@ export type {
   AuthorizeOptions,
   Callback,
   CallAllOptions,
+  CallOptions,
   Duration,
   MapOptions,
   RaceResult,

@@ -2,7 +2,15 @@
 import { canonicalJson, type Json, sha256Hex } from '../../../core/kernel/index.ts';
 import { recordValue } from '../../../core/ports/tables.ts';
 import { decodeValue } from '../engine/storage/values.ts';
-import { FLOW_ACTOR, INSTANCE_TABLE, STATE_TABLE, stateOwner, type StatePart, statePrefix } from '../engine/core/index.ts';
+import {
+  FLOW_ACTOR,
+  INSTANCE_TABLE,
+  RETIRED_SUFFIX,
+  STATE_TABLE,
+  stateOwner,
+  type StatePart,
+  statePrefix,
+} from '../engine/core/index.ts';
 import { readCurrentState, type StateDefinition } from '../engine/storage/handler-state.ts';
 import { readState } from '../engine/storage/state-text.ts';
 import type { PoolRecord } from '../shards/instance-types.ts';
@@ -50,8 +58,17 @@ export async function listStates({ partitions }: FleetSource, agent: string, key
   return (await Promise.all(found)).flat();
 }
 
-/** Returns the instances of the shards that have the option, by shard. */
-export async function readInstances({ partitions }: FleetSource): Promise<Map<string, PoolRecord>> {
+/** Returns the instances of the shards that have the option, by shard, and the names of the retired shards. */
+export async function readInstances({
+  partitions,
+}: FleetSource): Promise<{ pools: Map<string, PoolRecord>; retired: Set<string> }> {
   const tables = await Promise.all(partitions.map((partition) => readTable<PoolRecord>(partition, INSTANCE_TABLE)));
-  return new Map(tables.flatMap((table) => [...table]).map(([key, pool]) => [key.slice(0, key.indexOf('/')), pool]));
+  const pools = new Map<string, PoolRecord>();
+  const retired = new Set<string>();
+  for (const [key, record] of tables.flatMap((table) => [...table])) {
+    const shard = key.slice(0, key.indexOf('/'));
+    if (key.endsWith(RETIRED_SUFFIX)) retired.add(shard);
+    else pools.set(shard, record);
+  }
+  return { pools, retired };
 }

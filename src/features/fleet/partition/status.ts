@@ -38,6 +38,7 @@ function mergeAgent(parts: readonly AgentStatus[]): AgentStatus {
     ...(awaitingBudget === 0 ? {} : { awaitingBudget }),
     ...(overrun === 0 ? {} : { overrun }),
     ...(breaker === undefined ? {} : { breaker }),
+    ...(parts.some(({ retired }) => retired) && { retired: true as const }),
   };
   return { ...parts[0]!, ...sums, ...stalls, ...latencies(parts), release: mergeRelease(parts), budget: mergeBudget(parts) };
 }

@@ -24,6 +24,8 @@ export interface BidRequest {
    */
   readonly goals: ReadonlyMap<string, FlagValue>;
   readonly isIncidentOpen: boolean;
+  /** The retired shard that has handed the request off. It takes it back if no other shard bids. */
+  readonly handedOffBy?: string | undefined;
   /** Returns a copy of each entity that the request names, by `entityKey`. */
   readonly entities: ReadonlyMap<string, () => EntitySnapshot>;
 }
@@ -47,8 +49,8 @@ export function collectBids(shards: readonly ShardAgent[], request: BidRequest, 
   const offers = shards.flatMap((shard) => {
     const { name, concurrency } = shard.plan;
     const { kind, scope } = shard.terms;
-    const { open = 0, failureRate = 0, isBreakerOpen = false, pause = null } = conditions.get(name) ?? {};
-    const usd = evaluateBid(shard, request);
+    const { open = 0, failureRate = 0, isBreakerOpen = false, isRetired = false, pause = null } = conditions.get(name) ?? {};
+    const usd = isRetired && name !== request.handedOffBy ? 'it has retired' : evaluateBid(shard, request);
     if (typeof usd === 'string') {
       declined[name] = usd;
     } else if (pause !== null) {
@@ -73,7 +75,8 @@ export function collectBids(shards: readonly ShardAgent[], request: BidRequest, 
   const requestLabels = labels.flatMap((name) =>
     readLabel(data, name) === undefined ? [] : [[name, readLabel(data, name)!] as const],
   );
-  const ranked = rankBids(id, bids, Object.fromEntries(requestLabels));
+  const peers = bids.filter(({ address }) => address !== request.handedOffBy);
+  const ranked = rankBids(id, peers.length > 0 ? peers : bids, Object.fromEntries(requestLabels));
   return { bids: ranked.map(({ address, usd }) => ({ shard: address, usd })), paused, declined };
 }
 

@@ -1,7 +1,8 @@
 /**
  * The broker: the system agent that receives each request for a fleet's shards, collects their bids and calls the winner. The
  * choice of the winner (the *award*) and the call are both stored, so only one shard at a time works on a request, even if a node
- * fails. If the winner fails with an error that has `mayReassign` set, the remaining shards bid again.
+ * fails. If the winner fails with an error that has `mayReassign` set, the remaining shards bid again. They also do
+ * if it retires before it has started on the request.
  */
 import type { Json } from '../../../core/kernel/index.ts';
 import { backoffMs } from '../../../core/structures/retry.ts';
@@ -33,6 +34,11 @@ interface Market {
   readonly services: FleetServices;
 }
 
+/** The shards that may bid for a request. */
+interface Bidders extends Pick<BidRequest, 'handedOffBy'> {
+  readonly shards: readonly ShardAgent[];
+}
+
 export function shardsByType(agents: readonly Agent[]): ReadonlyMap<string, readonly ShardAgent[]> {
   const shards = agents.filter((one): one is ShardAgent => one.plan.isShard === true);
   const types = shards.flatMap(({ offers }) => offers.map(({ type }) => type));
@@ -45,16 +51,19 @@ export function brokerAgent(fleet: string, agents: readonly Agent[], services: F
   const offers = [...byType].map(([type, [first]]) => first!.offers.find((one) => one.type === type)!);
   const broker = agent(BROKER_AGENT, { offers, concurrency: 64, maxAttempts: 20, breaker: false }, async (request, ctx) => {
     const contract = offers.find(({ type }) => type === ctx.message.type)!;
+    let handedOffBy: string | undefined;
     for (let shards = byType.get(contract.type)!; ;) {
-      const { bids, paused } = await negotiate(shards, market, ctx);
+      const { bids, paused } = await negotiate({ shards, handedOffBy }, market, ctx);
       const winner = bids[0]!.shard;
       const hasOtherBidders = bids.length + Object.keys(paused).length > 1;
       const addressed: AddressedContract = { ...contract, hash: contract.hash, to: winner };
       try {
         return await ctx.call(addressed, request);
       } catch (error) {
-        if (!hasOtherBidders || (error as { readonly mayReassign?: true }).mayReassign !== true) throw error;
-        shards = shards.filter(({ plan }) => plan.name !== winner);
+        const { mayReassign, isHandedOff } = error as { readonly mayReassign?: true; readonly isHandedOff?: true };
+        if (isHandedOff === true) handedOffBy = winner;
+        else if (hasOtherBidders && mayReassign === true) shards = shards.filter(({ plan }) => plan.name !== winner);
+        else throw error;
       } finally {
         market.awards.delete(ctx.message.id);
       }
@@ -70,9 +79,9 @@ export function brokerAgent(fleet: string, agents: readonly Agent[], services: F
  * or an exhausted budget. A whole round is one step, so a deployment can add or remove shards without breaking the replay of open
  * requests.
  */
-async function negotiate(shards: readonly ShardAgent[], market: Market, ctx: BrokerContext): Promise<BiddingRound> {
+async function negotiate(bidders: Bidders, market: Market, ctx: BrokerContext): Promise<BiddingRound> {
   for (let rounds = 0; ; rounds += 1) {
-    const round = await ctx.step('bids', () => holdRound(shards, market, ctx));
+    const round = await ctx.step('bids', () => holdRound(bidders, market, ctx));
     const [best] = round.bids;
     if (best === undefined || rounds > 0) ctx.setStatus(best === undefined ? { paused: round.paused } : null);
     if (best !== undefined) return ctx.step(`award to ${best.shard}`, () => round, { ledger: true });
@@ -88,7 +97,7 @@ async function negotiate(shards: readonly ShardAgent[], market: Market, ctx: Bro
  * - `entities`: the shared state that the bids read.
  */
 async function holdRound(
-  shards: readonly ShardAgent[],
+  { shards, handedOffBy }: Bidders,
   { fleet, plans, services, awards }: Market,
   { message, now }: BrokerContext,
 ): Promise<BiddingRound> {
@@ -109,7 +118,7 @@ async function holdRound(
       resolveFlagValue(flag, settings?.get(flag.name), defaultRolloutKey({ message }, shards[0]!.plan)),
     ]),
   );
-  const request = { message, goals, isIncidentOpen: incidentState !== null, entities };
+  const request = { message, goals, isIncidentOpen: incidentState !== null, entities, handedOffBy };
   const round = collectBids(shards, request, withAwards(conditions, awards, now));
   if (round.bids.length > 0) awards.set(message.id, { shard: round.bids[0]!.shard, at: now });
   if (round.bids.length + Object.keys(round.paused).length > 0) return round;

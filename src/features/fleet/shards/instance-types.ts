@@ -25,6 +25,8 @@ export interface ShardInstance<R = unknown> {
   readonly name: string;
   /** What `instances.start` returned. */
   readonly resource: R;
+  /** The type of the contract that it serves before others. Null for a general instance. */
+  readonly role: string | null;
 }
 
 export interface InstanceRecord {
@@ -32,12 +34,16 @@ export interface InstanceRecord {
   /** The other partitions that have run it, whose nodes may hold its resource. */
   readonly partitions: readonly number[];
   readonly isDraining?: true;
+  /** The type of the contract that it serves first. */
+  readonly role?: string;
 }
 
 export interface ScaleDecision {
   readonly action: 'spawn' | 'retire';
   readonly instance: string;
   readonly reason: string;
+  /** The role of a new instance. */
+  readonly role?: string;
   readonly at: number;
 }
 
@@ -51,14 +57,19 @@ export interface PoolRecord {
   readonly lastDecision: ScaleDecision | null;
 }
 
-/** A message for the scaler. `spawn` and `retire` come from an operator, and the others from the fleet. */
+/** A message for the scaler. `spawn` and `retire` come from an operator, and the others from the fleet. With `all`, they
+ * concern the whole shard, and the flow actor applies them. */
 export type ScaleRequest =
   | { readonly do: 'spawn'; readonly reason: string }
   | { readonly do: 'retire'; readonly reason: string }
   | { readonly do: 'start'; readonly instance: string }
+  | { readonly do: 'hand-off'; readonly instance: string }
   | { readonly do: 'stop'; readonly instance: string }
   | { readonly do: 'incident'; readonly incident: string; readonly isOpen: boolean }
   | { readonly do: 'check' };
 
 /** The result of `spawn` or `retire`. `instances` counts those that now take work. */
-export type ScaleOutcome = { readonly instance: string; readonly instances: number } | { readonly refusal: string };
+export type ScaleOutcome =
+  | { readonly instance: string; readonly instances: number }
+  | { readonly retired: boolean }
+  | { readonly refusal: string };

@@ -8,7 +8,7 @@ function simulate(seed: number) {
   const draw = (below: number) => Math.floor(((state = (state * 48_271) % 2_147_483_647) / 2_147_483_647) * below);
   for (let skipped = 0; skipped < 3; skipped++) draw(1);
   const min = draw(3);
-  const rules = { min, max: min + 1 + draw(4), concurrency: 1 + draw(3), growAfterMs: 20, retireAfterMs: 100 };
+  const rules = { hasRoles: true, min, max: min + 1 + draw(4), concurrency: 1 + draw(3), growAfterMs: 20, retireAfterMs: 100 };
   const [running, queue, decisions, stopped] = [[], [], [], []];
   let [now, waiting, backlogSince, isHalted, isOverBudget] = [0, 0, 0, false, false];
   let [record, wakesAt] = [null, null];
@@ -20,8 +20,10 @@ function simulate(seed: number) {
     },
   };
   const turn = () => ({ context: { now }, out, isOverBudget });
+  const runs = () => Array.from({ length: waiting }, (_, at) => ({ type: `t${(at * waiting) % 3}`, priority: 0 }));
   const grant = () => {
-    for (let name; waiting > 0 && (name = pool.choose(undefined, out)) !== undefined; waiting--) {
+    for (let name; waiting > 0 && (name = pool.choose(runs(), out)?.instance) !== undefined; waiting--) {
+      assert.ok(record.instances.some((one) => !one.isDraining && one.role === undefined));
       assert.equal(record.instances.find((one) => one.name === name).isDraining, undefined);
       pool.count(name, 1);
       running.push(name);
@@ -30,7 +32,7 @@ function simulate(seed: number) {
   };
   const host = {
     isOwner: true,
-    waiting: () => waiting,
+    waiting: runs,
     isScalerBusy: () => queue.length > 0,
     notify: (notice) => queue.push(notice),
     grant,

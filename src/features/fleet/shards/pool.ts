@@ -5,8 +5,9 @@
  */
 import type { Json, Millis } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
-import type { InstancePool, PoolHost, PoolTurn } from '../engine/core/index.ts';
+import type { Assignment, InstancePool, PoolHost, PoolTurn, WaitingRun } from '../engine/core/index.ts';
 import type { InstanceRecord, PoolRecord, ScaleOutcome, ScaleRequest } from './instance-types.ts';
+import { assignRun, busiestContract } from './roles.ts';
 import { type Advice, adviseScaling, neededInstances, type ScalingRules } from './scaling.ts';
 
 // The pause after a check that never completed, as when a policy has denied it. It doubles, because each leaves a dead letter.
@@ -20,7 +21,7 @@ export class Pool implements InstancePool {
   readonly #host: PoolHost;
   /** The granted permits, by instance. */
   readonly #running = new Map<string, number>();
-  readonly #toStop: string[] = [];
+  readonly #notices: ScaleRequest[] = [];
   #record: PoolRecord;
   #isStored = false;
   #lastChosen = '';
@@ -43,16 +44,21 @@ export class Pool implements InstancePool {
     this.#isStored = true;
   }
 
-  choose(from: number | undefined, out: Effects): string | undefined {
-    const free = this.#leastLoaded().filter((one) => this.#runsOn(one) < this.#rules.concurrency);
-    // Among equals, take turns, so that a retry tries another instance.
-    const previous = this.#record.instances.findIndex(({ name }) => name === this.#lastChosen);
-    const chosen = free.find((one) => this.#record.instances.indexOf(one) > previous) ?? free.at(0);
-    this.#lastChosen = chosen?.name ?? this.#lastChosen;
-    if (chosen !== undefined && from !== undefined && !chosen.partitions.includes(from)) {
-      this.#save({ instances: this.#with(chosen, { partitions: [...chosen.partitions, from] }) }, out);
+  choose<R extends WaitingRun>(waiting: readonly R[], out: Effects): Assignment<R> | undefined {
+    // The least loaded come first. Among equals, take turns, so that a retry tries another instance.
+    const { instances } = this.#record;
+    const next = instances.findIndex(({ name }) => name === this.#lastChosen) + 1;
+    const free = [...instances.slice(next), ...instances.slice(0, next)]
+      .filter((one) => one.isDraining !== true && this.#runsOn(one) < this.#rules.concurrency)
+      .toSorted((a, b) => this.#runsOn(a) - this.#runsOn(b));
+    if (free.length === 0) return undefined;
+
+    const { run, instance } = assignRun(waiting, free, this.#active());
+    this.#lastChosen = instance.name;
+    if (run.from !== undefined && !instance.partitions.includes(run.from)) {
+      this.#save({ instances: this.#with(instance, { partitions: [...instance.partitions, run.from] }) }, out);
     }
-    return chosen?.name;
+    return { run, instance: instance.name, role: instance.role };
   }
 
   count(instance: string, by: number): void {
@@ -61,8 +67,12 @@ export class Pool implements InstancePool {
     else this.#running.set(instance, count);
   }
 
+  retiring(instance: string): void {
+    this.#notices.push({ do: 'hand-off', instance });
+  }
+
   retired(instance: string): void {
-    this.#toStop.push(instance);
+    this.#notices.push({ do: 'stop', instance });
   }
 
   review(turn: PoolTurn): void {
@@ -71,12 +81,12 @@ export class Pool implements InstancePool {
       this.#removeDrained(turn.out);
       this.#scheduleCheck(turn);
     }
-    for (const instance of this.#toStop.splice(0)) this.#host.notify({ do: 'stop', instance }, turn);
+    for (const notice of this.#notices.splice(0)) this.#host.notify(notice, turn);
   }
 
   apply(data: Json, turn: PoolTurn): Json {
     const request = data as ScaleRequest;
-    if (request.do === 'start' || request.do === 'stop') return null;
+    if (request.do === 'start' || request.do === 'hand-off' || request.do === 'stop') return null;
     let outcome: ScaleOutcome | null = null;
     if (request.do === 'spawn' || request.do === 'retire') outcome = this.#command(request.do, request.reason, turn);
     else if (request.do === 'incident') this.#trackIncident(request.incident, request.isOpen, turn);
@@ -110,7 +120,7 @@ export class Pool implements InstancePool {
       draining: instances.length - active,
       openIncidents: incidents.length,
       running: instances.reduce((sum, one) => sum + this.#runsOn(one), 0),
-      waiting: this.#host.waiting(),
+      waiting: this.#host.waiting().length,
       isOverBudget,
     });
     if (advice?.reason !== this.#trend?.reason) this.#trend = advice && { reason: advice.reason, since: now };
@@ -140,36 +150,58 @@ export class Pool implements InstancePool {
     const { incidents } = this.#record;
     if (incidents.includes(incident) === isOpen || (isOpen && incidents.length >= INCIDENTS_MAX)) return;
     this.#save({ incidents: isOpen ? [...incidents, incident] : incidents.filter((one) => one !== incident) }, turn.out);
-    if (!isOpen && this.#host.waiting() === 0 && this.#whyNoRetirement() === null) {
+    if (!isOpen && this.#host.waiting().length === 0 && this.#whyNoRetirement() === null) {
       this.#change('retire', 'an incident was resolved', turn);
     }
   }
 
-  /** Adds an instance, or lets the least loaded one drain. Returns its name. Names are never reused. */
+  /** Adds an instance, or retires the least loaded one. Returns its name. Names are never reused. */
   #change(action: Advice['action'], reason: string, turn: PoolTurn): string {
-    const { instances, spawned } = this.#record;
-    const retiring = action === 'retire' ? this.#leastLoaded().at(-1)! : null;
-    const name = retiring?.name ?? `${this.#shard}-${spawned + 1}`;
-    const change =
-      retiring === null
-        ? { instances: [...instances, { name, partitions: [] }], spawned: spawned + 1 }
-        : { instances: this.#with(retiring, { isDraining: true }) };
-    this.#save({ ...change, lastDecision: { action, instance: name, reason, at: turn.context.now } }, turn.out);
-    const body = { agent: this.#shard, scale: action, instance: name, instances: this.#active().length, why: reason };
+    const { name, role } = action === 'spawn' ? this.#add(turn.out) : this.#drain(turn.out);
+    const decided = { instance: name, ...(action === 'spawn' && role !== undefined && { role }) };
+    this.#save({ lastDecision: { action, ...decided, reason, at: turn.context.now } }, turn.out);
+    const body = { agent: this.#shard, scale: action, ...decided, instances: this.#active().length, why: reason };
     turn.out.audit({ kind: 'decision', body });
     this.#trend = null;
-    if (retiring === null) {
+    if (action === 'spawn') {
       this.#host.notify({ do: 'start', instance: name }, turn);
       this.#host.grant(turn);
     }
     return name;
   }
 
+  #add(out: Effects): InstanceRecord {
+    const { instances, spawned } = this.#record;
+    const role = this.#rules.hasRoles && this.#active().length > 0 ? busiestContract(this.#host.waiting()) : undefined;
+    const added = { name: `${this.#shard}-${spawned + 1}`, partitions: [], ...(role !== undefined && { role }) };
+    this.#save({ instances: [...instances, added], spawned: spawned + 1 }, out);
+    return added;
+  }
+
+  #drain(out: Effects): InstanceRecord {
+    const candidates = this.#leastLoaded();
+    const retiring = candidates.findLast(({ role }) => role !== undefined) ?? candidates.at(-1)!;
+    this.#save({ instances: this.#with(retiring, { isDraining: true }) }, out);
+
+    const [heir] = this.#active();
+    if (heir === undefined) return retiring;
+    // One instance stays general, or a contract that is nobody's role could wait forever.
+    if (this.#active().every(({ role }) => role !== undefined)) {
+      const general = { name: heir.name, partitions: heir.partitions };
+      this.#save({ instances: this.#record.instances.map((one) => (one === heir ? general : one)) }, out);
+    }
+    if (this.#runsOn(retiring) > 0) {
+      this.retiring(retiring.name);
+      for (const partition of retiring.partitions) this.#host.send(partition, 'retiring', retiring.name, out);
+    }
+    return retiring;
+  }
+
   #removeDrained(out: Effects): void {
     for (const drained of this.#record.instances.filter((one) => one.isDraining === true && this.#runsOn(one) === 0)) {
       this.#save({ instances: this.#record.instances.filter((one) => one !== drained) }, out);
       this.retired(drained.name);
-      for (const partition of drained.partitions) this.#host.sendRetired(partition, drained.name, out);
+      for (const partition of drained.partitions) this.#host.send(partition, 'retired', drained.name, out);
     }
   }
 

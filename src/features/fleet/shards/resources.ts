@@ -21,6 +21,8 @@ interface Opened {
 }
 
 export class Resources {
+  /** The instances whose handlers should continue on another. */
+  readonly retiring: Set<string> = new Set();
   readonly #hooks: Pick<InstanceOptions, 'start' | 'stop'>;
   readonly #timeoutMs: number;
   readonly #opened = new Map<string, Opened>();

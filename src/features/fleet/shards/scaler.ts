@@ -23,19 +23,24 @@ type ScaledShard = ShardAgent & { readonly scaling: Scaling };
 /** By node and shard. A node's partitions share the resources. */
 const resourcesByNode = new WeakMap<object, Map<string, Resources>>();
 
-export function defineScaling(shard: string, concurrency: number, options: InstanceOptions): Scaling {
+export function defineScaling({ name, concurrency, inputs, offers = [] }: Agent['plan'], options: InstanceOptions): Scaling {
   const { min = 1, max, growAfterMs = GROW_AFTER_MS, retireAfterMs = RETIRE_AFTER_MS } = options;
-  const rules: ScalingRules = { min, max, concurrency, growAfterMs, retireAfterMs };
-  return { rules, hooks: { ...options }, ...scalerAddress(shard) };
+  const hasRoles = new Set([...inputs, ...offers].map(({ type }) => type)).size > 1;
+  const rules: ScalingRules = { min, max, concurrency, growAfterMs, retireAfterMs, hasRoles };
+  return { rules, hooks: { ...options }, ...scalerAddress(name) };
 }
 
 /** Depends only on the shard's name, so that code with and without `instances` agrees on it. */
-function scalerAddress(shard: string): Pick<Scaling, 'scaler' | 'command' | 'notice'> {
+export function scalerAddress(shard: string): Pick<Scaling, 'scaler' | 'command' | 'notice'> {
   const hash = sha256Hex(shard).slice(0, 8);
-  const command = Type.Object({ do: Type.Enum(['spawn', 'retire']), reason: Type.String({ maxLength: REASON_CHARS_MAX }) });
+  const command = Type.Object({
+    do: Type.Enum(['spawn', 'retire']),
+    reason: Type.String({ maxLength: REASON_CHARS_MAX }),
+    all: Type.Optional(Type.Boolean()),
+  });
   return {
     scaler: `skein-scale-${shard.slice(0, 40)}-${hash}`,
-    command: defineContract(`skein.intent.scale-${hash}.v1`, command),
+    command: defineContract(`skein.intent.scale-${hash}.v1`, command, { minor: 1 }),
     notice: defineContract(`skein.event.scale-${hash}.v1`, Type.Object({ do: Type.String() }, { additionalProperties: true })),
   };
 }
@@ -69,8 +74,8 @@ export function attachInstances(fleet: string, agents: readonly Agent[], service
 }
 
 /**
- * The scaler of a shard without `instances`. It completes the messages that code with `instances` has left or still sends, which
- * would otherwise keep a partition from loading, or block the transfers to it.
+ * The scaler of a shard without `instances`, through which the shard retires. It also completes the messages that code with
+ * `instances` has left or still sends, which would otherwise keep a partition from loading, or block the transfers to it.
  */
 function inactiveScaler({ plan }: Agent): Agent {
   const { scaler, command, notice } = scalerAddress(plan.name);
@@ -81,9 +86,10 @@ function inactiveScaler({ plan }: Agent): Agent {
 function pooledShard(shard: ScaledShard, resources: Resources): Agent {
   const { plan, scaling } = shard;
   const run: InvokeHandler = async (payload, io, flow) => {
+    const { role = null } = payload;
     // A replay runs no steps, so it starts no resource.
     if (flow === undefined) {
-      return withInstance(shard.run, { name: payload.instance ?? plan.name, resource: undefined })(payload, io);
+      return withInstance(shard.run, { name: payload.instance ?? plan.name, resource: undefined, role })(payload, io);
     }
     // During a rolling deployment, a node whose code has no `instances` may grant a permit without one. That run gets a resource
     // of its own.
@@ -94,13 +100,13 @@ function pooledShard(shard: ScaledShard, resources: Resources): Agent {
     try {
       io.signal.throwIfAborted();
       // A suspended handler does not stay in memory, because it would keep the resource of an instance that may have retired.
-      return await withInstance(shard.run, { name, resource })(payload, io, { ...flow, keep: () => {} });
+      const services = { ...flow, keep: (): void => {}, isRetiring: (): boolean => resources.retiring.has(name) };
+      return await withInstance(shard.run, { name, resource, role })(payload, io, services);
     } finally {
       if (payload.instance === undefined) void resources.close(name);
     }
   };
   const instances: NonNullable<Agent['plan']['instances']> = {
-    scaler: scaling.scaler,
     noticeType: scaling.notice.type,
     createPool: (host) => new Pool(plan.name, scaling.rules, host),
   };
@@ -112,7 +118,10 @@ function scalerAgent(fleet: string, { plan, scaling: { scaler, command, notice }
   const options = { inputs: [notice], offers: [command], order: 'all', scopes, maxAttempts: 20, breaker: false } as const;
   const base = agent(scaler, options, async (data, { runtime }) => {
     const request = data as ScaleRequest;
-    if (request.do === 'stop') {
+    if (request.do === 'hand-off') {
+      resources.retiring.add(request.instance);
+    } else if (request.do === 'stop') {
+      resources.retiring.delete(request.instance);
       await resources.close(request.instance);
     }
     // A slow start must not hold up the next decision. If it fails, the instance's first run tries again.

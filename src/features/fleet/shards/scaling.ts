@@ -7,6 +7,8 @@ export interface ScalingRules {
   readonly concurrency: number;
   readonly growAfterMs: number;
   readonly retireAfterMs: number;
+  /** Whether the shard handles several contracts, so that an instance can serve one of them first. */
+  readonly hasRoles: boolean;
 }
 
 export interface ShardLoad {

@@ -16,7 +16,7 @@ import { incidentAgent, type IncidentStatus } from './incidents.ts';
 import type { InstanceOptions } from './instance-types.ts';
 import { checkResidency } from './regions.ts';
 import { withInstance } from './resources.ts';
-import { attachInstances, defineScaling } from './scaler.ts';
+import { attachInstances, defineScaling, scalerAddress } from './scaler.ts';
 import type { Contracts, FleetShardOptions, Goals, ShardAgent, ShardHandler } from './types.ts';
 
 const TRUST_MIN = 1;
@@ -95,7 +95,8 @@ export function shard(
   // `withInstance` adds `ctx.instance` to the context of a plain agent.
   type Plain = Handler<Contracts, unknown, Contracts, Contracts>;
   const base = agent(name, { ...others, ...placed }, handler as Plain, release as AgentRelease<Plain> | undefined);
-  const scaling = instances && defineScaling(name, base.plan.concurrency, instances);
+  const scaling = instances && defineScaling(base.plan, instances);
+  const { scaler, command } = scalerAddress(name);
   const { min = 1, max = 1 } = instances ?? {};
   // `terms` holds the options for bidding. `shard` holds the functions that `fleet()` calls to set up bidding, such as `broker`,
   // which creates the agent that awards requests.
@@ -104,21 +105,23 @@ export function shard(
     plan: {
       ...base.plan,
       isShard: true,
+      scaler,
       concurrency: base.plan.concurrency * max,
       profile: {
         kind,
         scope: { ...scope },
         ...(trust !== undefined && { trust }),
-        ...(scaling && { instances: { min, max, command: scaling.command.type } }),
+        command: command.type,
+        ...(scaling && { instances: { min, max, command: command.type } }),
       },
       ...(maxCostUsd !== undefined && { maxCostUsd }),
     },
-    run: withInstance(base.run, { name, resource: undefined }) as Agent['run'],
+    run: withInstance(base.run, { name, resource: undefined, role: null }) as Agent['run'],
     ...(scaling && { scaling }),
     terms: { kind, scope: { ...scope }, goals: { ...goals }, entities: { ...entities }, bid },
     shard: {
       goals: Object.values(goals),
-      commands: scaling === undefined ? [] : [scaling.command],
+      commands: [command],
       attach: attachInstances,
       companions,
       broker: brokerAgent,

@@ -18,6 +18,7 @@ export interface Condition {
   /** The share of its messages that became dead letters, from 0 to 1. It is damped while there are few messages. */
   readonly failureRate: number;
   readonly isBreakerOpen: boolean;
+  readonly isRetired: boolean;
   /** Why it cannot start work now, or null. */
   readonly pause: string | null;
 }
@@ -77,6 +78,7 @@ async function readConditions(fleet: string, shards: readonly FlowAgent[], probe
         given_up: dead = 0,
         budget,
         breaker,
+        retired,
       } = agents.find((one) => one.name === name) ?? {};
       const halt = halts?.inForce(withAncestors([`agent/${name}`, `agent/${fleet}:${name}`, ...scopes]))[0];
       let pause = halt === undefined ? null : `${halt.order.scope} is ${halt.level}`;
@@ -84,7 +86,13 @@ async function readConditions(fleet: string, shards: readonly FlowAgent[], probe
       // `placed` lists the partitions of a shard that is restricted to certain nodes. A null status means that the partition did
       // not answer.
       if (probe.layout?.placed.get(name)?.some((number) => parts[number] === null) === true) pause ??= 'its node does not answer';
-      return { open: waiting + busy, failureRate: dead / (done + dead + 2), isBreakerOpen: breaker !== undefined, pause };
+      return {
+        open: waiting + busy,
+        failureRate: dead / (done + dead + 2),
+        isBreakerOpen: breaker !== undefined,
+        isRetired: retired === true,
+        pause,
+      };
     };
     return new Map(shards.map((plan) => [plan.name, shardCondition(plan)]));
   } finally {

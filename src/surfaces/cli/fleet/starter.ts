@@ -1,10 +1,19 @@
-/** `skein init --fleet`: writes a project with a fleet that needs no API key, no git and no other package. */
+/** `skein init --fleet` and `--shards`: writes a project with a fleet that needs no API key, no git and no other package. */
 import { join } from 'node:path';
 import type { Parsed } from '../../shared/flags.ts';
 import type { InitDocument } from '../../shared/schema.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
 import { writeGitignore } from '../gitignore.ts';
+import { SHARDS_STARTER } from './shards-starter.ts';
 import { writeProject } from './starter-project.ts';
+
+export interface FleetStarter {
+  readonly flag: string;
+  /** The content of `fleet.ts`. */
+  readonly text: string;
+  /** A command for the running fleet. */
+  readonly tryIt: string;
+}
 
 const STARTER = `import { agent, defineContract, fleet, Type } from 'skein/fleet';
 
@@ -40,27 +49,34 @@ export default fleet({
 });
 `;
 
+const ASSISTANT_STARTER: FleetStarter = {
+  flag: '--fleet',
+  text: STARTER,
+  tryIt: `skein send ask '{"user":"ada","question":"What is a fleet?"}' --wait`,
+};
+
 export async function writeStarter(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const { flag, text, tryIt } = flags.on('shards') ? SHARDS_STARTER : ASSISTANT_STARTER;
   const json = wantsJson(surface, flags.on('json'));
   const path = join(surface.cwd, 'fleet.ts');
-  const document: InitDocument = { schema: 'skein.init.v1', path, written: !flags.on('print'), text: STARTER };
+  const document: InitDocument = { schema: 'skein.init.v1', path, written: !flags.on('print'), text };
   if (flags.on('print')) {
     if (flags.on('json')) emit(surface, true, document, () => []);
-    else surface.stdout.write(STARTER);
+    else surface.stdout.write(text);
     return 0;
   }
   const { written, install } = await writeProject(surface.cwd, {
-    files: new Map([['fleet.ts', STARTER]]),
+    files: new Map([['fleet.ts', text]]),
     packages: [],
     start: 'skein up',
-    whenOccupied: 'skein init --fleet --print shows the starter',
+    whenOccupied: `skein init ${flag} --print shows the starter`,
   });
   const names = [...written, ...writeGitignore(surface, json)];
   emit(surface, json, document, () => [
     `wrote ${names.join(', ')}`,
     '',
     'Start it:             skein up --watch',
-    `In another terminal:  skein send ask '{"user":"ada","question":"What is a fleet?"}' --wait`,
+    `In another terminal:  ${tryIt}`,
     ...(install === null ? [] : ['', `To import Skein in your other programs: ${install}`]),
   ]);
   return 0;

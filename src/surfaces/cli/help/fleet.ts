@@ -413,8 +413,8 @@ export const FLEET: Commands = {
       ['status', 'Show the shards, also those of fleets, and their health (default)'],
       ['init', 'Write a starter file with standalone shards'],
       ['spawn <file> [shard...]', 'Start the shards that a file defines'],
-      ['spawn <shard>', "Add an instance of a fleet's shard"],
-      ['retire <shard...>', "Let shards, or one instance of a fleet's shard, finish and stop"],
+      ['spawn <shard>', 'Add an instance of a shard, or return a retired shard to service'],
+      ['retire <shard...>', 'Hand off the work of one instance, or of a shard that has no instances'],
     ],
     flags: {
       fleet: { type: 'string', value: 'NAME', help: 'Only this group of shards, or the shards of this fleet' },
@@ -429,6 +429,7 @@ export const FLEET: Commands = {
         subcommands: ['spawn'],
         help: 'spawn: run the shards in this process until it is interrupted',
       },
+      all: { type: 'boolean', subcommands: ['retire'], help: 'retire: the whole shard, instead of one instance' },
       reason: {
         type: 'string',
         value: 'TEXT',

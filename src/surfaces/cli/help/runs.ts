@@ -567,7 +567,7 @@ export const SETUP: Commands = {
       "Writes `skein.yaml` with CI's jobs and the default limits. Other detected checks become comments. The file is optional.",
       'It then tries the jobs on the last commit, in the full sandbox and without recording a run. If a job cannot reach its tests, the file is kept and the exit code is 4.',
       'At a terminal, it offers to leave such a job out, or to let an agent repair its entry: `SKEIN_AGENT`, or else the first one on PATH. That costs money, within `SKEIN_MAX_COST` and the other limits of a run. The repair is kept only if a test then passes, and steps that it drops stay listed with `skip`.',
-      'Outside a git repository, or with `--fleet`, writes a starter `fleet.ts` instead. With `--chat`, writes a chat application with a page, which runs on a scripted model or on any OpenAI-compatible endpoint. An existing file is never overwritten.',
+      'Outside a git repository, or with `--fleet`, writes a starter `fleet.ts` instead. With `--shards`, that fleet has three shards that watch the disk. With `--chat`, writes a chat application with a page, which runs on a scripted model or on any OpenAI-compatible endpoint. An existing file is never overwritten.',
       'A starter gets a `.gitignore` for `node_modules`, `.env` and `.skein`. If you have one, only what git does not ignore yet is appended.',
       'If the project has no Skein of its own, a starter also gets a copy in `vendor/skein`, and a `package.json` that names it unless there is one. In a new fleet project, `node_modules/skein` links to the running Skein, so your programs can import it at once; `npm install` switches to the copy.',
     ],
@@ -575,6 +575,11 @@ export const SETUP: Commands = {
       print: { type: 'boolean', help: 'Print the file, and write and try nothing' },
       'no-sandbox': { type: 'boolean', help: 'Try the jobs as `skein run --no-sandbox` would run them' },
       fleet: { type: 'boolean', help: 'Write a starter `fleet.ts` instead' },
+      shards: {
+        type: 'boolean',
+        excludes: { flags: ['fleet', 'chat'], because: 'they write different starters' },
+        help: 'Write a fleet of three shards instead',
+      },
       chat: {
         type: 'boolean',
         excludes: { flags: ['fleet'], because: 'they write different starters' },

@@ -60,8 +60,12 @@ export function toFlowEvent(fleet: string, { entry, at, body }: RecordedDecision
  */
 function describe(body: Body): readonly [FlowEvent['event'], string] {
   const { said, failed, gave_up: gaveUp, detail, wait, on, signal, cancelled, requested, approval_id: approval } = body;
+  if (typeof body['retired'] === 'boolean') {
+    return ['other', `${body['retired'] ? 'retires' : 'returns to service'}: ${String(body['why'])}`];
+  }
   if (typeof body['scale'] === 'string') {
-    return ['other', `${body['scale']}s ${String(body['instance'])}: ${String(body['why'])}`];
+    const role = typeof body['role'] === 'string' ? ` for ${body['role']}` : '';
+    return ['other', `${body['scale']}s ${String(body['instance'])}${role}: ${String(body['why'])}`];
   }
   if (Array.isArray(said)) return ['completed', said.length === 0 ? '' : `emitted ${[...new Set(said)].join(', ')}`];
   if (gaveUp !== undefined) return ['handed_back' in body ? 'failed' : 'dead-letter', stringOrNull(detail) ?? format(gaveUp)];

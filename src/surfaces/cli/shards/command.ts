@@ -13,6 +13,7 @@ import { emit, type ExitCode, type Reply, type Surface, wantsJson } from '../../
 import { clean } from '../../shared/terminal.ts';
 import { clusterSettings } from '../deployment.ts';
 import { writeGitignore } from '../gitignore.ts';
+import { healthLines } from './health-text.ts';
 import { STARTER, STARTER_FILE } from './starter.ts';
 import { fleetShardLines, shardLines } from './text.ts';
 
@@ -62,7 +63,7 @@ export async function shardsCommand(flags: Parsed, surface: Surface): Promise<Ex
     return retire(home, reading.shards, reason, flags, surface);
   };
   if (action === 'retire' && reading.shards.some(({ name }) => name === words[0])) return retireStandalone();
-  const { fleetShards, unreadable } = await readFleetShards(
+  const { fleetShards, health, unreadable } = await readFleetShards(
     { ...locationFromFlags(flags, surface), home, create, cluster },
     flags.text('fleet'),
   );
@@ -82,9 +83,9 @@ export async function shardsCommand(flags: Parsed, surface: Surface): Promise<Ex
   const all = { ...reading, fleetShards, unreadable: [...reading.unreadable, ...unreadable] };
   const none = [`no shards in ${clean(home)}; add a shard() to your fleet, and start it with skein up`];
   return {
-    document: { schema: 'skein.shards.v1', home, ...all },
+    document: { schema: 'skein.shards.v1', home, ...all, health: [...all.health, ...health] },
     text: (style) => {
-      const tables = [fleetShardLines(fleetShards, style), shardLines(all, style)];
+      const tables = [fleetShardLines(fleetShards, style), healthLines(health, style), shardLines(all, style)];
       const lines = tables.flatMap((one) => (one.length === 0 ? [] : ['', ...one])).slice(1);
       return lines.length === 0 ? none : lines;
     },

@@ -1,4 +1,4 @@
-/** `skein shards spawn` and `retire` for the shards of a fleet: each adds or retires one instance. */
+/** `skein shards spawn` and `retire` for the shards of a fleet: each adds or retires one instance, or a whole shard. */
 import { randomUUID } from 'node:crypto';
 import { plural } from '../../../core/kernel/plural.ts';
 import type { FleetConnection, ScaleOutcome } from '../../../features/fleet/index.ts';
@@ -25,9 +25,14 @@ export function scaleShard(
   flags: Parsed,
   surface: Surface,
 ): Promise<ExitCode> {
-  const { fleet, name, state, instances } = shard!;
+  const { fleet, name, state, instances, isRetired } = shard!;
+  const isWhole = instances === undefined || (action === 'spawn' ? isRetired : flags.on('all'));
   const refuse = (why: string, next = 'skein shards status'): Error =>
-    new ProblemError({ kind: 'refused', what: `cannot ${action} an instance of ${fleet}/${name}: ${why}`, next });
+    new ProblemError({
+      kind: 'refused',
+      what: `cannot ${action} ${isWhole ? '' : 'an instance of '}${fleet}/${name}: ${why}`,
+      next,
+    });
   if (other !== undefined) {
     throw new ProblemError({
       kind: 'usage',
@@ -42,16 +47,16 @@ export function scaleShard(
       next: 'skein help shards',
     });
   }
-  if (instances === undefined) {
-    throw refuse(
-      'it has no "instances" option',
-      `add instances: { max: 4 } to it, or stop it with skein halt agent:${fleet}/${name}`,
-    );
+  const command = shard!.command ?? instances?.command;
+  if (command === undefined) throw refuse('its fleet has not been started with this version of Skein', 'skein up');
+  if (!['running', 'degraded', 'over budget', 'retiring', 'retired'].includes(state))
+    throw refuse(`it is ${state}`, 'skein status');
+  if (isWhole && action === 'spawn' && !isRetired) {
+    throw refuse('it is in service, and has no "instances" option', 'add instances: { max: 4 } to it');
   }
-  if (!['running', 'degraded', 'over budget'].includes(state)) throw refuse(`it is ${state}`, 'skein status');
   const decide = async (connection: FleetConnection): Promise<ScaleOutcome> => {
-    const data = { do: action, reason };
-    const { id } = await connection.request({ op: 'send', type: instances.command, data, token: randomUUID() });
+    const data = { do: action, reason, ...(isWhole && { all: true }) };
+    const { id } = await connection.request({ op: 'send', type: command, data, token: randomUUID() });
     const deadline = AbortSignal.timeout(DECISION_MS);
     return (connection.request({ op: 'result', id }, deadline) as Promise<ScaleOutcome>).catch((error: unknown) => {
       throw error === deadline.reason
@@ -62,11 +67,21 @@ export function scaleShard(
   const report = async (connection: FleetConnection, json: boolean): Promise<ExitCode> => {
     const outcome = await decide(connection);
     if ('refusal' in outcome) throw refuse(outcome.refusal);
-    const change = action === 'spawn' ? 'was added' : 'takes no more work, and stops once its handlers have ended';
+    if (isWhole && !('retired' in outcome)) throw refuse('a node with an earlier version of Skein changed one instance instead');
     emit(surface, json, { schema: 'skein.shards-scaled.v1', fleet, shard: name, action, ...outcome }, () => [
-      clean(`${outcome.instance} ${change}; ${fleet}/${name} has ${plural(outcome.instances, 'instance')}`),
+      clean(formatOutcome(action, `${fleet}/${name}`, outcome)),
     ]);
     return 0;
   };
   return withFleet('shards', flags, surface, report, fleet);
+}
+
+function formatOutcome(action: Action, shard: string, outcome: Exclude<ScaleOutcome, { refusal: string }>): string {
+  if ('retired' in outcome) {
+    return outcome.retired
+      ? `${shard} takes no more requests, hands off those that it has not started, and finishes the others`
+      : `${shard} is back in service`;
+  }
+  const change = action === 'spawn' ? 'was added' : 'takes no more work, and stops once it has handed off its handlers';
+  return `${outcome.instance} ${change}; ${shard} has ${plural(outcome.instances, 'instance')}`;
 }

@@ -54,8 +54,9 @@ export function fleetShardLines(shards: readonly FleetShardReading[], style: Sty
 
 function instanceLines({ fleet, name, instances }: FleetShardReading): string[] {
   if (instances === undefined) return [];
-  const { min, max, active, draining, lastDecision: last } = instances;
-  const names = [...active, ...draining.map((one) => `${one} (draining)`)].join(', ') || 'none';
+  const { min, max, active, draining, roles, lastDecision: last } = instances;
+  const withRole = (one: string): string => (roles[one] === undefined ? one : `${one} (for ${roles[one]})`);
+  const names = [...active.map(withRole), ...draining.map((one) => `${one} (draining)`)].join(', ') || 'none';
   const lines = [`instances of ${fleet}/${name} (${min} to ${max}): ${names}`];
   if (last !== null) {
     lines.push(`last decision, ${new Date(last.at).toISOString()}: ${last.action} ${last.instance}: ${last.reason}`);

@@ -26,6 +26,7 @@ import type { PostgresTransaction } from '../transactions/caller-transaction.ts'
 
 const ID_CHARS_MAX = 200;
 const PRIORITY_MAX = 1_000_000;
+export const aPriority: OptionRule = is.integer(-PRIORITY_MAX, PRIORITY_MAX);
 const DELAY_MS_MAX = 1e13; // three centuries
 
 /** The options of `ctx.emit`. */
@@ -127,7 +128,7 @@ const START_RULES: OptionRules<DeliveryOptions> = {
     const ms = value instanceof Date ? value.getTime() : value;
     return typeof ms === 'number' && Math.abs(ms) <= DELAY_MS_MAX;
   }),
-  priority: is.integer(-PRIORITY_MAX, PRIORITY_MAX),
+  priority: aPriority,
 };
 const RULES = {
   ...START_RULES,

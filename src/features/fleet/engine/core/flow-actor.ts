@@ -54,7 +54,8 @@ import { EVENT_TABLE } from './reports/events.ts';
 import { EXPIRE_READ, Expiry } from './retention/expiry.ts';
 import { decodeInputOptions, type InputOptions } from './input-options.ts';
 import { type Item, ITEM_TABLE, decodeMessageRecord, PAYLOAD_TABLE } from './items.ts';
-import { KEY_TABLES, KEY_TIMER } from './limits/key-limits.ts';
+import { loadRetirement, RETIRED_SUFFIX } from './retirements.ts';
+import { INSTANCE_TABLE, KEY_TABLES, KEY_TIMER } from './limits/key-limits.ts';
 import { RESULT_READ } from './handlers/message-requests.ts';
 import { type OpenPart, openParts } from './reports/open-parts.ts';
 import { ORIGIN_TABLE, Origins } from './origins.ts';
@@ -224,6 +225,8 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
       // Circuit breakers start closed, so their stored records are deleted.
       else if (table === BREAKER_TABLE) {
         out.put(table, key, null);
+      } else if (table === INSTANCE_TABLE && key.endsWith(RETIRED_SUFFIX)) {
+        loadRetirement(work, key, out);
       } else if (KEY_TABLES.has(table)) {
         work.keyLimits.load(record, now, out);
       } else if (table === STOPPED_TABLE) {

@@ -232,7 +232,8 @@ export {
   THREAD_INDEX_TABLE,
   VIEW_TABLE,
 } from './reports/views.ts';
-export type { InstancePool, PoolHost, PoolTurn } from './instances.ts';
+export type { Assignment, InstancePool, PoolHost, PoolTurn, WaitingRun } from './instances.ts';
+export { RETIRED_SUFFIX } from './retirements.ts';
 export {
   findHistoryField,
   hasThreads,

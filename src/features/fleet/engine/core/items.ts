@@ -218,6 +218,8 @@ export class ItemRecord {
   declare permit?: 'asked' | 'granted' | undefined;
   /** For a shard with instances: the one that its permit names. */
   declare instance?: string | undefined;
+  /** The contract type that this instance serves first. */
+  declare role?: string | undefined;
   /** Under a `perKey` budget: what the item may still spend. If a step needs more than that, `wanted` is the step's amount. */
   declare allowance?: Amount | undefined;
   declare wanted?: Amount | undefined;

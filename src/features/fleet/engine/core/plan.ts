@@ -47,9 +47,13 @@ export interface FlowAgent {
     readonly kind: string;
     readonly scope: Readonly<Record<string, string>>;
     readonly trust?: number;
+    /** The contract type with which an operator retires the shard. */
+    readonly command?: string;
     /** `command` is the contract type with which an operator adds or retires one. */
     readonly instances?: { readonly min: number; readonly max: number; readonly command: string };
   };
+  /** For a shard: the system agent through which it retires, and through which its instances change. */
+  readonly scaler?: string;
   /** Set for a shard whose number of instances changes. `concurrency` is then that of the most that it may have. */
   readonly instances?: InstancePlan;
   /**

@@ -171,20 +171,21 @@ export class Workload implements Lifecycle {
     }
   }
 
-  #poolHost(agent: FlowAgent, { scaler, noticeType: type }: InstancePlan): PoolHost {
+  #poolHost(agent: FlowAgent, { noticeType: type }: InstancePlan): PoolHost {
+    const scaler = agent.scaler!;
     const { partition, keyLimits } = this;
     const group = poolGroup(agent.name);
     return {
       isOwner: partition === undefined || hashToPartition(partition.layout, agent, agent.name) === partition.number,
-      waiting: () => keyLimits.countWaiting(group),
+      waiting: () => keyLimits.listWaiting(group),
       isScalerBusy: () => this.lines.get(scaler)!.size > 0,
       notify: (data, { context, out }) => {
         const id = this.newInputId(context);
         const fields = { source: this.agentAddress(scaler), time: context.now, correlation: id, causation: null, approvals: [] };
         this.enqueueNew(scaler, { id, type, data, ...fields }, context.now, out);
       },
-      sendRetired: (to, instance, out) =>
-        partition!.streams.send(to, { is: 'permit', do: 'retired', item: '', group, instance }, out),
+      send: (to, method, instance, out) =>
+        partition!.streams.send(to, { is: 'permit', do: method, item: '', group, instance }, out),
       grant: ({ context, out }) => keyLimits.grant(group, context.now, out),
       wakeAt: (at, out) => out.timer(`${KEY_TIMER}${group}/review`, at),
       save: (record, out) => out.put(INSTANCE_TABLE, group, record),

@@ -152,8 +152,17 @@ export interface SignalOptions {
   readonly timeoutMs?: number;
 }
 
+/** The options of `call` in a handler. */
+export interface CallOptions {
+  /**
+   * The call's urgency, as an integer. It starts before queued messages with a lower priority, except those with the same ordering
+   * key, and so do the messages that it causes. Default: the priority of the caller's message.
+   */
+  readonly priority?: number | undefined;
+}
+
 /** The options of `callAll`. */
-export interface CallAllOptions {
+export interface CallAllOptions extends CallOptions {
   /** The maximum number of these calls that are queued or running. Default: 256. */
   readonly concurrency?: number;
 }
@@ -291,7 +300,7 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
    *
    * @throws MessageFailedError, CancelledError or DeadlockError.
    */
-  readonly call: <T, R, I = never>(contract: Contract<T, R, I>, data: NoInfer<T | I>) => Promise<R>;
+  readonly call: <T, R, I = never>(contract: Contract<T, R, I>, data: NoInfer<T | I>, options?: CallOptions) => Promise<R>;
   /** Makes one call for each element and returns the results in the same order. The first failure cancels the other calls. */
   readonly callAll: <T, R, I = never>(
     contract: Contract<T, R, I>,

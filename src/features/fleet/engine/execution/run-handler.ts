@@ -404,7 +404,7 @@ class HandlerRun implements SuspendedRun {
       currentTime: () => step('current time', () => this.#environment.now(), { identify: () => '', isReadOnly: true }),
       sleep: (duration) => operations.sleep(duration),
       waitForSignal: (name: Contract | string, options?: object) => operations.waitForSignal(name, options),
-      call: (contract, value) => operations.call(contract, value),
+      call: (contract, value, options) => operations.call(contract, value, options),
       callAll: (contract, list, options) => operations.callAll(contract, list, options),
       map: (items, options, run) => operations.map(items, options as never, run as never, itemContext),
       race: (contestants) => operations.race(contestants),

@@ -112,6 +112,8 @@ export interface FlowServices {
   readonly findRecipient: ((id: string, sender: string | undefined) => Promise<string | null>) | undefined;
   /** The `ctx.instance` of a shard. */
   readonly instance?: object;
+  /** Whether that instance is retiring, so that the handler should continue on another. */
+  readonly isRetiring?: () => boolean;
 }
 
 /** A suspended handler that has stayed in memory. */

@@ -22,6 +22,7 @@ import { aContract, referencedBlob, type Contract, isContract } from '../../../.
 import type {
   AuthorizeOptions,
   CallAllOptions,
+  CallOptions,
   Duration,
   MapOptions,
   SignalOptions,
@@ -47,7 +48,7 @@ import { acceptPayload, loadPayload, parseStoredResult, staysInline, storePayloa
 import { startRace } from './race.ts';
 import { somePauses, aLimit, aTimeLimit, timeLimit } from '../definition/retry-options.ts';
 import { authorizationName, type Decision, DECISION, type DecisionOptions } from '../execution/run-log.ts';
-import { acceptDeliveryOptions, type DeliveryOptions } from '../client/send-options.ts';
+import { acceptDeliveryOptions, aPriority, type DeliveryOptions } from '../client/send-options.ts';
 import { type StepFunction, StepRunner, type StepRunnerOptions } from './step-runner.ts';
 import { decodeValue } from '../storage/values.ts';
 import type { RelayRequest } from '../core/handlers/steps.ts';
@@ -244,10 +245,11 @@ export class Operations {
     return promise;
   }
 
-  call(contract: Contract, data: unknown): Promise<unknown> {
+  call(contract: Contract, data: unknown, options: CallOptions = {}): Promise<unknown> {
     this.#checkCall('call', contract);
+    checkOptions<CallOptions>('call', options, { priority: aPriority });
     const description = `the result of ${contract.type}`;
-    return this.#call('call', contract, [data], 1, ({ value = null }) =>
+    return this.#call('call', contract, [data], { ...options, concurrency: 1 }, ({ value = null }) =>
       this.#load(value, description, (result) => parseStoredResult(contract, result)),
     );
   }
@@ -255,9 +257,9 @@ export class Operations {
   callAll(contract: Contract, list: readonly unknown[], options: CallAllOptions = {}): Promise<unknown> {
     this.#checkCall('callAll', contract);
     checkArgument('callAll', 'list', list, is.listOf(is.anything));
-    const concurrency = options?.concurrency === Infinity ? { concurrency: Math.max(1, list.length) } : options;
-    checkOptions<CallAllOptions>('callAll', concurrency, { concurrency: is.integer(1) });
-    return this.#call('callAll', contract, list, concurrency.concurrency ?? CALL_CONCURRENCY, async (_, parts) => {
+    const bounded = options?.concurrency === Infinity ? { ...options, concurrency: Math.max(1, list.length) } : options;
+    checkOptions<CallAllOptions>('callAll', bounded, { concurrency: is.integer(1), priority: aPriority });
+    return this.#call('callAll', contract, list, bounded, async (_, parts) => {
       const results: unknown[] = [];
       for (const part of parts) {
         const result = await loadPayload(this.#options.environment().blobs, part, `a result of ${contract.type}`);
@@ -388,7 +390,7 @@ export class Operations {
     kind: 'call' | 'callAll',
     contract: AddressedContract,
     list: readonly unknown[],
-    concurrency: number,
+    { concurrency = CALL_CONCURRENCY, priority }: CallAllOptions,
     decode: (ending: Ending, parts: readonly Json[]) => unknown,
   ): Promise<unknown> {
     const { execution, environment } = this.#options;
@@ -444,6 +446,7 @@ export class Operations {
         ...(contract.to && { to: contract.to }),
         ...(contract.relay && { relay: contract.relay }),
         concurrency,
+        ...(priority !== undefined && { priority }),
         ...(isRepeated ? { isRepeated } : {}),
       });
 

@@ -22,6 +22,7 @@ import { backoffMs } from '../../../../core/structures/retry.ts';
 import type { Step, StepOptions } from '../definition/context.ts';
 import {
   type AgentPayload,
+  COMPENSATIONS,
   type FlowAgent,
   isSharedResult,
   type LoggedOperation,
@@ -58,6 +59,7 @@ const LEDGER_RESULTS_MAX = 32;
 const CLAIM_POLL_MS = 5;
 const CLAIM_POLL_MS_MAX = 250;
 const CONTENDED_MS = 200; // the longest random pause after another node has reserved the same part of a budget
+const HAND_OFF_MS = 250; // long enough for the handler to be suspended
 // A step that runs this long gets a note; a quicker step appears in the timeline when it ends, and costs no further commit.
 const NOTED_AFTER_MS = 1_000;
 const NOTED_CHARS_MAX = 60_000;
@@ -383,6 +385,12 @@ export class StepRunner {
     let tookMs = 0;
     let hasWritten = false;
     if (result === undefined) {
+      // A pause suspends the handler, which then continues on another instance. If other work keeps it from being suspended, the
+      // step runs here once it is due.
+      if (flow?.isRetiring?.() === true && execution.canSuspend && logged?.state !== 'due' && operation.at < COMPENSATIONS) {
+        return void execution.send({ do: 'pause', ...operation, ms: HAND_OFF_MS });
+      }
+
       // The reservation can share the commit that the barrier waits for.
       const budget = flow?.hasBudget === true ? await this.#admitAttempt(plan, operation, environment) : undefined;
       if (this.#barrier !== null) await this.#barrier;

@@ -18,7 +18,7 @@ const LINES_MAX = 40; // the most differing lines to show if the file exists
 export async function initCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const writeStarter = async (): Promise<ExitCode> => (await import('../../fleet/starter.ts')).writeStarter(flags, surface);
   if (flags.on('chat')) return (await import('../../fleet/chat-starter.ts')).writeChatStarter(flags, surface);
-  if (flags.on('fleet')) return writeStarter();
+  if (flags.on('fleet') || flags.on('shards')) return writeStarter();
   const json = wantsJson(surface, flags.on('json'));
   const opened = await surface.openRuns(surface.cwd);
   if (!opened.ok) return isOutsideGit(surface) ? writeStarter() : fail(surface, json, opened.problem);

@@ -14,7 +14,7 @@ import { ownMessageAccount } from '../limits/message-accounts.ts';
 import { inheritedPayers } from '../limits/payers.ts';
 import { placementAgent } from '../partitions/layout.ts';
 import type { MessageRequests } from './message-requests.ts';
-import type { offerersByType } from '../plan.ts';
+import { BROKER_AGENT, type offerersByType } from '../plan.ts';
 import { announceSubAgent, relayTo } from './relay.ts';
 import { handlerFailure } from '../recovery.ts';
 import {
@@ -50,10 +50,13 @@ export class CallDispatcher {
   /** Starts a `call` or `callAll`. The caller has sent the arguments before, with `stage` requests. */
   call(caller: Item, request: Extract<StepRequest, { do: 'call' }>, context: Context, out: ColdEffects): void {
     const { now } = context;
-    const { at, kind, name, type = name, concurrency, reserve } = request;
+    const { at, kind, name, type = name, concurrency, reserve, priority = caller.record.priority } = request;
     const operation = operationIdentity(request);
     const { correlation } = caller.record;
-    const agent = request.to ?? this.#work.offerers.get(type)![0]!;
+    // The broker (the system agent that picks a shard) passes a request on with `to`. The request then keeps its original sender,
+    // so that policies apply to the agent that made it. No other agent may act under its caller's name.
+    const to = caller.record.agent === BROKER_AGENT ? request.to : undefined;
+    const agent = to ?? this.#work.offerers.get(type)![0]!;
     const list = caller.takeStaged(at);
 
     if (!this.#work.offers(agent, type)) {
@@ -66,10 +69,8 @@ export class CallDispatcher {
     if (list.length === 0) return this.#work.endOperation(caller, operation, {}, out);
 
     this.#work.items.append(caller, { is: 'begun', ...operation }, out);
-    // `request.to` is set when the broker (the system agent that picks a shard) passes a request on. The request then keeps its
-    // original sender, so that policies apply to the agent that made it.
     const { source, time } =
-      request.to === undefined ? { source: this.#work.agentAddress(caller.record.agent), time: now } : caller.message!;
+      to === undefined ? { source: this.#work.agentAddress(caller.record.agent), time: now } : caller.message!;
     const fields = {
       source,
       time,
@@ -104,7 +105,7 @@ export class CallDispatcher {
           ? { key: caller.key, at, ...(name !== type && { name }), ...(reserve && { reserve }) }
           : { key: caller.key, at, index };
       if (fields.relay !== undefined) announceSubAgent(this.#work, callee, fields.relay, out);
-      if (openCallee === undefined && caller.record.priority !== undefined) callee.record.priority = caller.record.priority;
+      if (openCallee === undefined && priority !== undefined) callee.record.priority = priority;
       if (payers !== undefined) callee.record.payers = payers;
       const placedWithAgent = placementAgent(this.#work.queueFor(callee).agent, type, data);
       if (placedWithAgent !== undefined) callee.record.placedWith = placedWithAgent;

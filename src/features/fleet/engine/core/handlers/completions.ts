@@ -10,6 +10,7 @@ import { OUTPUT_AGENT } from '../approvals.ts';
 import type { Budgets } from '../limits/budgets.ts';
 import type { CanaryReleases } from '../canary-releases.ts';
 import type { Item } from '../items.ts';
+import { applyShardCommand } from '../retirements.ts';
 import { poolGroup } from '../limits/key-limits.ts';
 import { reportLeftovers } from '../reports/leftovers.ts';
 import { isSystemAgent, WHOLE } from '../plan.ts';
@@ -40,14 +41,14 @@ export class Completions {
   gatedSent = 0;
   readonly #workload: Workload;
   readonly #runs: RunRecords;
-  /** The shards with instances, by the names of their scalers. */
+  /** The shards, by the names of their scalers. */
   readonly #scaledShards: ReadonlyMap<string, string>;
 
   constructor(work: Workload, runs: RunRecords) {
     this.#workload = work;
     this.#runs = runs;
     this.#scaledShards = new Map(
-      work.options.agents.flatMap(({ name, instances }) => (instances === undefined ? [] : [[instances.scaler, name] as const])),
+      work.options.agents.flatMap(({ name, scaler }) => (scaler === undefined ? [] : [[scaler, name] as const])),
     );
   }
 
@@ -177,12 +178,14 @@ export class Completions {
     return { ...event, id, correlation: id, ...(isOwn && { user }) };
   }
 
-  /** If the item is a message for the scaler of a shard's instances, applies it and returns its result. */
+  /** If the item is a message for the scaler of a shard, applies it and returns its result. */
   #applyScaling({ record, message }: Item, context: Context, out: ColdEffects): Json {
     const shard = this.#scaledShards.get(record.agent);
     if (shard === undefined) return null;
+    const outcome = applyShardCommand(this.#workload, shard, message!.data, context, out);
+    if (outcome !== null) return outcome;
     const turn = { context, out, isOverBudget: this.#runs.budgets.isPaused(shard, context.now, out) };
-    return this.#workload.keyLimits.pools.get(poolGroup(shard))!.apply(message!.data, turn);
+    return this.#workload.keyLimits.pools.get(poolGroup(shard))?.apply(message!.data, turn) ?? null;
   }
 
   #recordLatency(name: string, ms: number, out: ColdEffects): void {

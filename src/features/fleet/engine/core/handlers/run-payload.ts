@@ -58,6 +58,8 @@ export interface AgentPayload extends UnhashedPayload {
   readonly requestKey?: string;
   /** For a shard with instances: the one that runs the handler. */
   readonly instance?: string;
+  /** The contract type that this instance serves first. */
+  readonly role?: string;
   /** Set if the message has a step log to read. */
   readonly hasSteps?: true;
   /** The owner (`<agent>/<ordering key>`) of the state to read. Absent if there is no state. */

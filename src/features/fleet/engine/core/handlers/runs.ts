@@ -216,6 +216,7 @@ export class HandlerRuns {
     const requestKey = queue.agent.isShard === true ? shardRequestKey(work.recovery.callerKey(item), message) : undefined;
     if (requestKey !== undefined) payload.requestKey = requestKey;
     if (record.instance !== undefined) payload.instance = record.instance;
+    if (record.role !== undefined) payload.role = record.role;
     if (record.named === true) payload.named = true;
     if (record.isWoken === true) payload.isWoken = true;
     if (record.restart !== undefined) payload.restart = record.restart;

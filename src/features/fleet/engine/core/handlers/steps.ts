@@ -281,6 +281,7 @@ export type StepRequest =
   | (Operation & {
       readonly do: 'call';
       readonly concurrency: number;
+      readonly priority?: number;
       readonly isRepeated?: true;
       readonly type?: string;
       readonly to?: string;

@@ -72,6 +72,8 @@ export class AgentQueue {
   overrun = 0;
   /** Whether an exhausted budget paused the agent when handlers were last started. */
   isOverBudget = false;
+  /** Whether the agent is a shard that has retired. See `retirements.ts`. */
+  isRetired = false;
 
   constructor(agent: FlowAgent, shared?: SharedLimits) {
     this.agent = agent;
@@ -216,7 +218,9 @@ export class AgentQueue {
   }
 
   #withdrawLimited(now: number, hasPermit: (key: string) => boolean): void {
-    for (let checked = ''; (this.#resumed.size > 0 || this.#ready.size > 0) && this.#hasSlot(now, this.#resumed.size > 0);) {
+    // The items of a shard with instances ask even while all slots are taken, so that the next slot goes to the best of them.
+    const spare = Number(this.agent.instances !== undefined);
+    for (let checked = ''; this.#resumed.size + this.#ready.size > 0 && this.#hasSlot(now, this.#resumed.size > 0, spare);) {
       // Requesting a per-key permit can put another item, which already has one, ahead of this item. So check the head of the
       // queue again, until it stays the same.
       const key = this.#resumed.size > 0 ? this.#resumed.first : this.#nextReady();
@@ -230,8 +234,8 @@ export class AgentQueue {
     return this.breaker.isOpen ? this.#chooseProbe(this.#ready.size > this.#failures.size) : this.#ready.first;
   }
 
-  #hasSlot(now: number, isResumed: boolean): boolean {
-    if (this.running >= (this.#haltedMs > 0 ? 1 : this.agent.concurrency) || this.pausedUntil(now) > 0) return false;
+  #hasSlot(now: number, isResumed: boolean, spare = 0): boolean {
+    if (this.running >= (this.#haltedMs > 0 ? 1 : this.agent.concurrency + spare) || this.pausedUntil(now) > 0) return false;
     return isResumed || now >= this.#limitedUntil;
   }
 

@@ -12,7 +12,7 @@ import { canonicalJson, getField, type Json, type Millis, sha256Hex } from '../.
 import type { StoredRecord } from '../../../../../core/ports/index.ts';
 import { type TableOf, isRecordOf, recordValue } from '../../../../../core/ports/tables.ts';
 import { type Amount, toAmount, type Spend, addAmounts, ZERO } from './budgets.ts';
-import type { InstancePool } from '../instances.ts';
+import type { InstancePool, WaitingRun } from '../instances.ts';
 import type { Item } from '../items.ts';
 import {
   computeAllowance,
@@ -49,6 +49,8 @@ interface Permit {
   readonly group: string;
   /** The partition of the item, if that is another one. */
   readonly from?: number;
+  /** For a shard with instances: the type of the item's contract. */
+  readonly type?: string;
   readonly priority: number;
   readonly order: number;
   /** Whether the run starts a new attempt, which counts against the rate limit once it has started. */
@@ -59,6 +61,7 @@ interface Permit {
   /** What the run may still spend. */
   allowance?: Amount;
   instance?: string;
+  role?: string;
 }
 
 interface Group {
@@ -123,8 +126,8 @@ export class KeyLimits implements OwnedAccounts {
     out.timer(KEY_TIMER + (permit?.group ?? key), now); // the limits may have changed
   }
 
-  countWaiting(group: string): number {
-    return this.#groups.get(group)?.waiting.length ?? 0;
+  listWaiting(group: string): readonly WaitingRun[] {
+    return this.#groups.get(group)?.waiting ?? [];
   }
 
   /**
@@ -133,7 +136,8 @@ export class KeyLimits implements OwnedAccounts {
    */
   acquire(item: Item, now: Millis, out: Effects): boolean {
     const { record } = item;
-    if (record.permit === undefined && this.pools.has(poolGroup(record.agent))) record.limitKey = record.agent;
+    const isPooled = this.pools.has(poolGroup(record.agent));
+    if (record.permit === undefined && isPooled) record.limitKey = record.agent;
     if (record.limitKey === undefined || record.permit === 'granted') return true;
     record.permit = 'asked';
     this.#lifecycle.items.save(item);
@@ -145,6 +149,7 @@ export class KeyLimits implements OwnedAccounts {
         do: 'ask',
         priority: record.priority ?? 0,
         needsRate: record.wait !== 'resumed',
+        ...(isPooled && { type: record.type }),
         ...(record.wanted && { wanted: { ...record.wanted } }),
       },
       now,
@@ -220,6 +225,7 @@ export class KeyLimits implements OwnedAccounts {
     if (record.permit === 'asked') this.#lifecycle.queueFor(item).suspended -= 1;
     record.permit = undefined;
     if (record.instance !== undefined) record.instance = undefined;
+    if (record.role !== undefined) record.role = undefined;
     if (record.allowance !== undefined) record.allowance = item.reserved = undefined;
     this.#lifecycle.items.save(item);
     this.#sendToKeyOwner(item, { do: 'release' }, now, out);
@@ -229,12 +235,17 @@ export class KeyLimits implements OwnedAccounts {
   receive(transfer: PermitTransfer, from: number | undefined, now: Millis, out: Effects): void {
     const { item, group } = transfer;
     if (transfer.do === 'grant') return this.#applyGrant(item, transfer);
+    if (transfer.do === 'retiring') return this.pools.get(group)?.retiring(transfer.instance);
     if (transfer.do === 'retired') return this.pools.get(group)?.retired(transfer.instance);
     if (transfer.do === 'spend' && isMessageAccount(group)) return chargeMessage(group, transfer.amount, this.#lifecycle);
     const permit = this.#permits.get(item);
     if (transfer.do === 'ask') {
-      const { priority, needsRate, wanted } = transfer;
-      const optionalFields = { ...(from !== undefined && { from }), ...(wanted && { wanted }) };
+      const { priority, needsRate, wanted, type } = transfer;
+      const optionalFields = {
+        ...(from !== undefined && { from }),
+        ...(wanted && { wanted }),
+        ...(type !== undefined && { type }),
+      };
       this.#save(
         this.#add({ item, group, ...optionalFields, priority, order: this.#order + 1, needsRate, isGranted: false }),
         out,
@@ -262,7 +273,7 @@ export class KeyLimits implements OwnedAccounts {
 
     let wakesAt = group.arrivalAt;
     while (group.granted.size < concurrency && group.waiting.length > 0) {
-      const permit = group.waiting[0]!;
+      let permit = group.waiting[0]!;
       if (permit.needsRate && rateLimit !== undefined) {
         // Treat granted permits that have not started as if they had. Otherwise they would all start together when the agent has
         // free slots again. `spare` is what remains of the burst after those and this one, and `from` is the earliest time at
@@ -287,17 +298,20 @@ export class KeyLimits implements OwnedAccounts {
       }
 
       if (pool !== undefined) {
-        const instance = pool.choose(permit.from, out);
-        if (instance === undefined) break;
-        permit.instance = instance;
+        const assignment = pool.choose(group.waiting, out);
+        if (assignment === undefined) break;
+        permit = assignment.run;
+        permit.instance = assignment.instance;
+        if (assignment.role !== undefined) permit.role = assignment.role;
       }
 
-      group.waiting.shift();
+      if (permit === group.waiting[0]) group.waiting.shift();
+      else group.waiting.splice(group.waiting.indexOf(permit), 1);
       permit.isGranted = true;
       this.#countGranted(permit, 1);
       this.#save(permit, out);
 
-      const { item, from, allowance, instance } = permit;
+      const { item, from, allowance, instance, role } = permit;
       if (from === undefined) {
         this.#applyGrant(item, permit);
       } else {
@@ -310,6 +324,7 @@ export class KeyLimits implements OwnedAccounts {
             group: name,
             ...(allowance && { allowance }),
             ...(instance !== undefined && { instance }),
+            ...(role !== undefined && { role }),
           },
           out,
         );
@@ -361,11 +376,12 @@ export class KeyLimits implements OwnedAccounts {
     this.#save(permit, out);
   }
 
-  #applyGrant(key: string, { allowance, instance }: Pick<Permit, 'allowance' | 'instance'>): void {
+  #applyGrant(key: string, { allowance, instance, role }: Pick<Permit, 'allowance' | 'instance' | 'role'>): void {
     const item = this.#lifecycle.items.get(key);
     if (item?.record.permit !== 'asked') return; // the item was cancelled meanwhile, and its release is already on its way
     item.record.permit = 'granted';
     if (item.record.instance !== instance) item.record.instance = instance;
+    if (item.record.role !== role) item.record.role = role;
     if (allowance !== undefined) Object.assign(item.record, { allowance, wanted: undefined });
     this.#lifecycle.items.save(item);
     this.#lifecycle.queueFor(item).suspended -= 1;

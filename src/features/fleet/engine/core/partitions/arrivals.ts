@@ -17,6 +17,7 @@ import { decodeMessageRecord } from '../items.ts';
 import type { Partition } from './partition.ts';
 import type { MessageTransfer, Transfer, TransferBatch, TransferReceipt } from './streams.ts';
 import type { Workload } from '../workload.ts';
+import { setRetired } from '../retirements.ts';
 import type { ColdEffects } from '../tables.ts';
 
 export class Arrivals {
@@ -59,6 +60,8 @@ export class Arrivals {
         return this.#acceptMessage(from, transfer, context, out);
       case 'permit':
         return work.keyLimits.receive(transfer, from, context.now, out);
+      case 'retirement':
+        return setRetired(work, transfer.shard, transfer.isRetired, context, out);
       case 'claim':
         return work.claims.receive(transfer, from, context.now, out);
       case 'key':

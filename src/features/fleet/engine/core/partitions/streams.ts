@@ -56,8 +56,15 @@ export interface MessageTransfer {
 
 /** The requests and grants of permits under per-key limits. See `key-limits.ts`. */
 export type PermitTransfer = { readonly is: 'permit'; readonly item: string; readonly group: string } & (
-  | { readonly do: 'ask'; readonly priority: number; readonly needsRate: boolean; readonly wanted?: Amount }
-  | { readonly do: 'grant'; readonly allowance?: Amount; readonly instance?: string }
+  | {
+      readonly do: 'ask';
+      readonly priority: number;
+      readonly needsRate: boolean;
+      readonly wanted?: Amount;
+      readonly type?: string;
+    }
+  | { readonly do: 'grant'; readonly allowance?: Amount; readonly instance?: string; readonly role?: string }
+  | { readonly do: 'retiring'; readonly instance: string }
   | { readonly do: 'retired'; readonly instance: string }
   | { readonly do: 'spend'; readonly amount: Amount }
   | { readonly do: 'start' | 'release' }
@@ -92,6 +99,8 @@ export type Transfer =
   | RequestTransfer
   | MessageTransfer
   | PermitTransfer
+  /** A whole shard has retired, or is back in service. See `retirements.ts`. */
+  | { readonly is: 'retirement'; readonly shard: string; readonly isRetired: boolean }
   | ClaimTransfer
   | { readonly is: 'output'; readonly message: Json }
   | { readonly is: 'ended'; readonly key: string; readonly ending: Ending }

@@ -45,6 +45,8 @@ export interface AgentStatus extends Counts {
   readonly awaitingBudget?: number;
   /** The number of running handlers with a step that waits for its earlier attempt to stop. Absent if there are none. */
   readonly overrun?: number;
+  /** Present for a shard that has retired, and so gets no new requests. */
+  readonly retired?: true;
   /** Present while its circuit breaker is open. */
   readonly breaker?: BreakerStatus;
   /** Messages that wait for approval. */
@@ -140,6 +142,7 @@ export interface Queue {
   readonly suspended: number;
   readonly overBudget: number;
   readonly overrun: number;
+  readonly isRetired?: boolean;
 }
 
 /**
@@ -193,6 +196,7 @@ export function buildFlowStatus({ agents, slo }: Outline, parts: StatusParts): F
       ...(overBudget === 0 ? {} : { awaitingBudget: overBudget }),
       ...(overrun === 0 ? {} : { overrun }),
       ...(breaker === undefined ? {} : { breaker }),
+      ...(queues.get(name)?.isRetired === true && { retired: true as const }),
       ...(counts.get(name) ?? NO_COUNTS),
       slo: agentSlo,
       release: releases.get(name) ?? null,
