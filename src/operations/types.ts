@@ -29,7 +29,7 @@ export interface RecordedHalt extends HaltReport {
 export interface HaltPlan {
   readonly cluster: boolean;
   readonly participants: readonly { readonly name: string; readonly live: boolean }[];
-  /** The fleets, agents, runs and mesh that could be halted. */
+  /** The fleets, agents and runs that could be halted. */
   readonly scopes: readonly string[];
   /** The number of operators with different roles who must confirm a resume. */
   readonly resumeNeeds: number;

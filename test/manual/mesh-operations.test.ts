@@ -1,9 +1,7 @@
 /** The examples of the reference for operating a mesh, and the exit codes that it promises. */
-import { expect, onTestFinished, test } from 'vitest';
-import { calls, endpoint } from '../features/run/model-agent/endpoint.ts';
+import { expect, test } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/reference/numbered-mesh.md#sentences');
 
 const MEMBERS = `
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
@@ -83,13 +81,7 @@ test("a fleet's members take a broadcast, a question and a task", async () => {
     { fleet: 'desk', agents: { length: 3 } },
   ]);
 
-  const numbered = project.start('skein mesh up --agents 60 --hosts 1');
-  await numbered.waitFor(/"synthetic": true/);
-  const run = commandIn(project);
-  expect(await run('skein ask hello')).toMatchObject({ synthetic: true });
-  expect(await run('skein ask hello --fleet desk')).toMatchObject({ fleet: 'desk', answered: 2 });
-  expect(await run('skein ask hello --to west')).toMatchObject({ fleet: 'desk', answered: 1 });
-  await numbered.stop();
+  expect(await commandIn(project)('skein ask hello --to west')).toMatchObject({ fleet: 'desk', answered: 1 });
   await fleet.stop();
 }, 300_000);
 
@@ -117,21 +109,4 @@ test('a human member answers a vote over the HTTP API', async () => {
       .toSorted(),
   ).toEqual(['reviewer', 'rules']);
   await fleet.stop();
-}, 300_000);
-
-test('natural-language commands freeze and thaw a sector of synthetic agents, the second through a model', async () => {
-  const model = await endpoint(calls(['thaw', { targets: ['sector/0'] }]));
-  onTestFinished(() => model.close());
-  const project = scratchProject({ env: { SKEIN_MODEL_BASE_URL: model.url } });
-  const mesh = project.start('skein mesh up --agents 600');
-  await mesh.waitFor(/"synthetic": true/);
-  const plain = documentsOf((await project.run(blockOf(page, { heading: 'Sentences' }))).stdout);
-  expect(plain.map(({ ok, synthetic }) => ok && synthetic)).toEqual([true, true, true]);
-  expect(plain[2].says.join('\n')).toMatch(/^sector 0: [^]*\nfrozen/);
-  expect(model.sent).toEqual([]);
-  const [plan, done] = documentsOf((await project.run(blockOf(page, { heading: 'With a model' }))).stdout);
-  expect(plan.says[0]).toMatch(/^thaw sector\/0: /);
-  expect(done.data).toEqual({ frozen: [] });
-  expect(model.sent).toHaveLength(1);
-  await mesh.stop();
 }, 300_000);

@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { expect, it } from 'vitest';
-import { Desk } from '../../src/compat/mesh/commands.ts';
 import * as skein from '../../src/entry/index.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 /** The most modules that each entry point may load, ours and those of dependencies, and the features among them. */
 const LIMITS = {
@@ -46,19 +46,14 @@ it('the root exports every name of every entry point, as the same value', async 
   }
 });
 
-it('Desk, which loads on first use, behaves like its class', () => {
-  class Extended extends skein.Desk {}
-  const desk = new Extended({});
-  expect([Extended, skein.Desk, Desk].map((type) => desk instanceof type)).toEqual([true, true, true]);
-  expect(new skein.Desk({})).toBeInstanceOf(Desk);
-});
-
 it('starts threads in a program that Node evaluates as a module', async ({ annotate }) => {
-  await annotate('opens a mesh in a new process');
-  const program = `import { openMesh } from 'skein/mesh';
-const mesh = await openMesh({ agents: 20 });
-console.log((await mesh.ask('ready?', { sample: 3 })).result.answers.length > 0);
-await mesh.close();`;
+  await annotate('opens a fleet, whose store commits in a thread, in a new process');
+  const program = `import { agent, defineContract, fleet, Type } from 'skein/fleet';
+const Ready = defineContract('ready', Type.Null(), { result: Type.Boolean() });
+const desk = fleet({ name: 'desk', agents: [agent('clerk', { offers: [Ready] }, () => true)] });
+const app = await desk.open({ home: ${JSON.stringify(temporaryDirectory('evaluated'))} });
+console.log(await app.call(Ready, null));
+await app.close();`;
   const args = ['--conditions', 'skein-source', '--input-type=module', '-e', program];
   expect(execFileSync(process.execPath, args, { cwd: import.meta.dirname, encoding: 'utf8' })).toBe('true\n');
 });

@@ -170,23 +170,6 @@ export const OPENERS: Readonly<Record<string, Opener>> = {
     methods: { share: ['api', { status: 'ok' }], need: ['copy', { n: 1 }, { key: 'key' }] },
     omitted: { spawn: 'starts a program' },
   },
-  openMesh: {
-    // Guarded as a whole, because the default is 30,000 agents.
-    example: (home) => [
-      guarded({ agents: 60, hosts: 1, measured: false, home, work: 'none', programs: {}, limits: { agentsMax: 1 } }),
-    ],
-    methods: {
-      status: [],
-      broadcast: ['text', { priority: 1, windowMs: 50 }],
-      ask: ['text', { sample: 2, where: {} }],
-      delegate: ['text', { minutes: 1 }],
-      operate: [{ action: 'reset', target: 'mesh' }],
-      traffic: ['answers', guarded(1), 0],
-      measure: [guarded(0)],
-      listen: [guarded(0)],
-      fail: [guarded(7), 'exit'],
-    },
-  },
   openModels: {
     example: () => [
       guarded({ servers: [new URL(process.env.OWN_SERVER!)], host: '127.0.0.1', port: 0, atOnce: 1, lookMs: 5000 }),

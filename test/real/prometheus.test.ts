@@ -6,7 +6,7 @@ import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { fleetProbes } from '../../src/features/fleet/monitoring/health.ts';
-import { agent, defineContract, fleet, openMemory, openMesh, openModels, openShard, Type } from '../../src/entry/index.ts';
+import { agent, defineContract, fleet, openMemory, openModels, openShard, Type } from '../../src/entry/index.ts';
 import { prometheusRules } from '../../src/platform/index.ts';
 import { monitoringMount } from '../../src/surfaces/http/index.ts';
 import { hasCluster, useCluster } from '../cluster/cluster.ts';
@@ -85,15 +85,14 @@ describe.skipIf(!hasCluster || !hasPrometheus)('with PostgreSQL, NATS and Promet
     const cluster = await servers.create({ partitions: 1, leaseMs: 60_000 });
     const node = await cluster.open(desk(cluster.nats));
     const probes = closed(await serve(fleetProbes(node)));
-    const mesh = closed(await openMesh({ agents: 60, hosts: 1 }));
     const model = closed(await serve((_, response) => response.end('{}')));
     const models = closed(await openModels({ servers: [new URL(model.origin)], host: '127.0.0.1', port: 0, atOnce: 1 }));
-    const origins = [api.origin, probes.origin, await mesh.listen(0), models.address];
+    const origins = [api.origin, probes.origin, models.address];
     const ask = await startPrometheus(origins);
     await node.mesh.act(Switch, {});
 
     const queries = DASHBOARD.panels.flatMap(({ targets = [] }) => targets.map(({ expr }) => expr));
-    const open = new Set<string>([...queries, 'count(up == 1) == 4', 'skein_host_up{host=~".*/monitor"} == 1']);
+    const open = new Set<string>([...queries, 'count(up == 1) == 3', 'skein_host_up{host=~".*/monitor"} == 1']);
     const unanswered = async () => {
       await node.send(Ticket, {}); // latencies are those of the last interval
       for (const query of open) {

@@ -13,8 +13,8 @@ import type { HaltPlan } from '../types.ts';
 import type { Directory } from './directory.ts';
 import { hasHaltRecord } from '../../runtime/embedded/halt/copy.ts';
 
-/** The scopes that are suggested as halt targets: the mesh, runs, named fleets and their non-system agents. */
-const SUGGESTED_SCOPE = /^(?:mesh|run\/\d+|host\/flow\/(?![\da-f]{12}$)[^/]+|agent\/[^:/]+:(?!skein-).+)$/;
+/** The scopes that are suggested as halt targets: runs, named fleets and their non-system agents. */
+const SUGGESTED_SCOPE = /^(?:run\/\d+|host\/flow\/(?![\da-f]{12}$)[^/]+|agent\/[^:/]+:(?!skein-).+)$/;
 
 export function directoryHalts(directory: Directory): HaltControl {
   const { home, runs: openRuns } = directory;

@@ -101,8 +101,6 @@ async function scopesIfUnmatched(site: Site, { id: halt, scope, answers }: HaltR
   const known = new Set<string>();
   for (const { who, scopes, activityScopes = [] } of site.halts.running()) {
     for (const one of [...scopes, ...activityScopes]) known.add(one);
-    // A mesh has too many members to list, so assume that the scope names one of them.
-    if (scopes.includes('mesh') && /^(?:(?:agent|cluster|sector)\/\d+|room\/.*)$/.test(scope)) return null;
     const run = /^(?:host|warden) run\/(\d+)$/.exec(who)?.[1];
     if (run === undefined) continue;
     const stored = await storedRun(site, run);

@@ -19,7 +19,7 @@ export async function meshStatusDocument(location: Location, target: string): Pr
     return { ...membersDocument(fleet, selectMembers(fleet, all, health, target)), health };
   } catch (error) {
     throw error instanceof SkeinError
-      ? new ProblemError({ kind: 'missing', what: error.message, next: 'skein mesh members' })
+      ? new ProblemError({ kind: 'missing', what: error.message, next: 'skein up' })
       : error;
   } finally {
     await link?.close();

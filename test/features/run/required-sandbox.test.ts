@@ -38,7 +38,6 @@ describe('on a machine without the sandbox', () => {
     [['check']],
     [['plan', '--from', 'spec.md', '--out', 'new.md', '--agent', 'free']],
     [['watch', '--agent', 'free']],
-    [['mesh', 'up', '--agents', '60', '--agent', 'database=sh:true']],
   ])('refuses %j with the remedy', async (args) => {
     const { top, bare, mark } = project('watch: { tickets: tasks.md }\nagents: { free: { command: date, price: 0 } }\n', {
       'tasks.md': '- [ ] Write a\n',

@@ -93,7 +93,7 @@ it('a halt works in a repository without commits', async () => {
   git(top, 'init', '-q');
   const register = new HaltRegister({ path: repositoryPlaces(top).haltRecord });
   const fleet = await fleetOf(top);
-  expect(await fleet.halt({ scope: 'mesh', level: 'HALTED', reason: 'a test', key: null })).toMatchObject({ ok: true });
+  expect(await fleet.halt({ scope: 'venue/x', level: 'HALTED', reason: 'a test', key: null })).toMatchObject({ ok: true });
   expect(await fleet.prepare(request(top, {}))).toMatchObject({ problem: { kind: 'missing', what: `${top} has no commits` } });
   register.close();
 });

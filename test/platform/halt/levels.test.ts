@@ -4,7 +4,7 @@ import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { agent, defineContract, fleet, openMesh, openShard, Type } from '../../../src/entry/index.ts';
+import { agent, defineContract, fleet, Delegate, openShard, Type } from '../../../src/entry/index.ts';
 import { main } from '../../../src/surfaces/cli/main.ts';
 import { processSurface } from '../../../src/surfaces/cli/process.ts';
 import { hasCluster, useCluster } from '../../cluster/cluster.ts';
@@ -60,9 +60,10 @@ const FEATURES = {
     const app = closing(await fleet({ name: 'desk', agents: [member] }).open({ home }));
     return { begin: (text) => app.mesh.act(Switch, text, { marginMs: 100, windowMs: 5000 }), hasNoLongWork: true };
   },
-  async mesh({ home, directory }) {
-    const mesh = closing(await openMesh({ agents: 60, home, work: join(directory, 'work.mjs'), measured: false }));
-    return { begin: (text) => mesh.delegate(text) };
+  async 'tasks delegated to members'({ home, work }) {
+    const member = agent('member', { offers: [Delegate] }, ({ text }, { signal }) => work({ text, signal }));
+    const app = closing(await fleet({ name: 'desk', agents: [member] }).open({ home }));
+    return { begin: (text) => app.mesh.delegate(text) };
   },
   async run({ directory }) {
     const git = (...args) =>

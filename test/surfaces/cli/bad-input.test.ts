@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { Check } from 'typebox/value';
 import { afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { agent as defineAgent, defineContract, fleet, Type } from '../../../src/entry/index.ts';
-import { meshStatus } from '../../../src/surfaces/mcp/mesh-status.ts';
+import { meshStatusDocument } from '../../../src/surfaces/mcp/mesh-status.ts';
 import { ProblemDocument, RunSummary } from '../../../src/surfaces/shared/index.ts';
 import { opened } from '../../features/fleet/running-fleets.ts';
 import { CALCULATOR as TESTED, git, repository } from '../../features/run/repositories.ts';
@@ -81,11 +81,10 @@ it.each([
   ]),
   ['mesh kpis', 'skein up'],
   ['mesh incidents', 'skein up'],
-  ['mesh jobs', 'skein mesh up'],
 ])('without a mesh, skein %s starts nothing and suggests %s', async (line, next) => {
   const answer = await runCommand(temporaryDirectory('no-mesh'), line.split(' '));
   expect(answer.code).toBe(4);
-  expect(answer.document.what).toBe('no mesh is running here');
+  expect(answer.document.what).toMatch(/^no fleet is running/);
   expect(answer.document.next).toEqual(next);
 });
 
@@ -93,11 +92,11 @@ it('without a mesh or shards, the hints of skein shards and of the MCP status le
   const cwd = repository('no-shards', { a: '' });
   expect((await inTerminal(['shards'], { cwd }).done).out).toContain('add a shard() to your fleet, and start it with skein up');
   expect((await runCommand(cwd, ['shards', 'spawn', 'expert'])).document.next).toBe('skein shards status');
-  await expect(meshStatus({ cwd, env: {}, home: null }, 'mesh')).rejects.toMatchObject({ problem: { next: 'skein up' } });
+  await expect(meshStatusDocument({ cwd, env: {}, home: null }, 'mesh')).rejects.toMatchObject({ problem: { next: 'skein up' } });
   const home = join(cwd, '.skein');
   const idle = defineAgent('idle', { inputs: [defineContract('job', Type.Object({}))] }, () => {});
   await opened(fleet({ name: 'app', agents: [idle] }), { home });
-  await expect(meshStatus({ cwd, env: {}, home }, 'sector/3')).rejects.toMatchObject({ problem: { next: 'skein status mesh' } });
+  await expect(meshStatusDocument({ cwd, env: {}, home }, 'sector/3')).rejects.toMatchObject({ problem: { next: 'skein mesh members' } });
 });
 
 it('skein cancel does not choose among live runs that have the same task', async () => {

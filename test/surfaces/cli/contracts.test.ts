@@ -101,7 +101,7 @@ describe('skein contracts', () => {
   test('prints one AsyncAPI document, also on a terminal', async () => {
     const { code, out } = await skein(['contracts', 'asyncapi'], plain).done;
     expect(code).toBe(0);
-    expect(JSON.parse(out)).toMatchObject({ asyncapi: '3.1.0', channels: { 'mesh.intent.freeze.v1': {} } });
+    expect(JSON.parse(out)).toMatchObject({ asyncapi: '3.1.0', channels: { 'system.intent.halt.v1': {} } });
   });
 
   test.each([

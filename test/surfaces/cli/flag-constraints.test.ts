@@ -96,8 +96,7 @@ const REFUSED = Symbol('refused');
 
 // These notations are written out here, and not derived from the table.
 test.each([
-  ['mesh up --agents', { '1e3': 1000, '0x40': REFUSED, '60.5': REFUSED }],
-  ['mesh add --class', { c: 'C', G: REFUSED }],
+  ['ask --sample', { '1e3': 1000, '0x40': REFUSED, '60.5': REFUSED }],
   ['mesh act --quorum', { '7%': 0.07, '.5': 0.5, '1.0': 1, 3: REFUSED }],
   [
     'mesh gather --quorum',
@@ -139,15 +138,14 @@ test.each([
 
 test('a target time is an offset from now or a time of today, which may be in the past', () => {
   const noon = new Date(2026, 11, 22, 12).getTime();
-  const offset = (text) => parse(['ask', '--at', text]).value.value('at')(noon) - noon;
+  const offset = (text) => parse(['broadcast', '--at', text]).value.value('at')(noon) - noon;
   const texts = ['+30s', '+30', '+2m', '+250ms', '+1.5s', '12:01:30', '9:00'];
   expect(texts.map(offset)).toEqual([30_000, 30_000, 120_000, 250, 1500, 90_000, -3 * 3_600_000]);
-  for (const text of ['30s', '25:00', '12:60', '+1h', 'tomorrow']) expect(parse(['ask', '--at', text]).ok).toBe(false);
+  for (const text of ['30s', '25:00', '12:60', '+1h', 'tomorrow']) expect(parse(['broadcast', '--at', text]).ok).toBe(false);
 });
 
 test.each([
   'simulate --seed word',
-  'simulate mesh --seed word',
   'run --agent ./mine.sh --goal ./goal.ts',
   'memory recall --scope collective/7',
   'soak --kills x --help',
@@ -156,10 +154,8 @@ test.each([
 });
 
 test.each([
-  ['mesh status --agents 60', 'skein mesh status has no flag --agents; it is for up'],
-  ['mesh --agents 60', 'skein mesh status has no flag --agents; it is for up'],
-  ['mesh calibrate --dry-run', 'skein mesh calibrate has no flag --dry-run'],
-  ['mesh calibrate --fleet shop', 'skein mesh calibrate has no flag --fleet'],
+  ['mesh status --key k', 'skein mesh status has no flag --key; it is for act'],
+  ['mesh --key k', 'skein mesh status has no flag --key; it is for act'],
   ['mesh heal sector 7 --dry-run', 'skein mesh sentence has no flag --dry-run'],
   ['runs drop 1 --dry-run', 'skein runs drop has no flag --dry-run; it is for prune'],
   ['policy check --last 5', 'it is for shadow'],
@@ -187,9 +183,8 @@ test.each(FLAGS.filter(({ flag }) => flag.subcommands))(
   },
 );
 
-test("help shows a flag's numeric range for each subcommand, but only if the flag is declared to show it", async () => {
+test("help shows a flag's numeric range only if the flag is declared to show it", async () => {
   const help = async (command) => (await skein(['help', command], { env: { NO_COLOR: '1' } }).done).out.replaceAll(/\s+/g, ' ');
-  expect(await help('simulate')).toContain('(1 to 100000; mesh: 600 to 1000000; default:');
-  expect(await help('mesh')).toContain('host threads (1 to 64; default: 2)');
+  expect(await help('simulate')).toContain('(1 to 100000; default:');
   expect(await help('messages')).not.toContain('999999');
 });

@@ -112,13 +112,6 @@ test.each(['runs', 'dlq', 'flow', 'memory', 'mesh', 'contracts', 'policy'])(
   },
 );
 
-test.each(['broadcast', 'ask', 'delegate'])(
-  'the --strategy choices of skein %s are exactly those that the mesh implements',
-  (name) => {
-    expect(COMMANDS[name].flags.strategy.accepts.choices.toSorted()).toEqual(MESH_STRATEGIES[name].toSorted());
-  },
-);
-
 test('help for an unknown command suggests the nearest one', async () => {
   expect(await skein(['help', 'aprove']).done).toMatchObject({ code: 2, err: expect.stringContaining('did you mean approve?') });
 });

@@ -76,7 +76,7 @@ test('signing out ends the session and its streams', async () => {
   const vic = browser();
   await vic.signIn('vic');
   const cookie = vic.cookie();
-  const stream = await fetch(`${server.origin}/api/v1/mesh`, { headers: { cookie, accept: 'text/event-stream' } });
+  const stream = await fetch(`${server.origin}/api/v1/halts`, { headers: { cookie, accept: 'text/event-stream' } });
   const ended = stream.text().catch(() => 'cut');
   expect(stream.status).toBe(200);
   expect((await vic.open('/auth/logout', {}, 'POST')).status).toBe(403);

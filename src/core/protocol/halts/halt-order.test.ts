@@ -313,7 +313,6 @@ describe('a halt log that follows another machine', () => {
 it('refuses an incomplete halt scope such as "agents", but still accepts a stored order that has one', () => {
   expect(['global', 'mesh', 'agent/s', 'agents', 'runs', 'hosts', 'agent', 'agent/'].filter(isHaltScope)).toEqual([
     'global',
-    'mesh',
     'agent/s',
   ]);
   expect(orderProblem(halt(1, 'agents'))).toBeNull();

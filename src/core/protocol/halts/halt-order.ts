@@ -9,7 +9,7 @@
 import { HALT_MODES, type HaltLevel } from './halt-levels.ts';
 import { canonicalJson, hex, type Millis, utf8 } from '../../kernel/index.ts';
 import type { Signer } from '../identity/keys.ts';
-import { isMistypedKind } from '../../../migrations/core/protocol/halts/halt-scopes.ts';
+import { isFormerScope } from '../../../migrations/core/protocol/halts/halt-scopes.ts';
 
 export type { HaltLevel };
 
@@ -193,12 +193,12 @@ export function withAncestors(scopes: readonly string[]): readonly string[] {
 
 export function isHaltScope(scope: string): boolean {
   const [, kind = ''] = /^([^/]+)\/[\x21-\x7e]{1,200}$/.exec(scope) ?? [];
-  return scope === 'global' || scope === 'mesh' || HALT_SCOPES.includes(kind);
+  return scope === 'global' || HALT_SCOPES.includes(kind);
 }
 
 /** Whether a signed order may have this scope, and so whether it can be lifted. */
 export function isStoredHaltScope(scope: string): boolean {
-  return isHaltScope(scope) || isMistypedKind(scope, HALT_SCOPES);
+  return isHaltScope(scope) || isFormerScope(scope, HALT_SCOPES);
 }
 
 export function orderBytes(order: HaltOrder): Uint8Array {

@@ -57,11 +57,11 @@ export function liftedText(reports: readonly ResumeReport[], deployment: Deploym
     if (deployment.kind === 'postgres') {
       return `${id} is lifted: ${scope === 'global' ? 'everything' : scope} may continue on every node`;
     }
-    if (share === 100 || (!hasRuns && !isMeshScope(scope))) {
+    if (share === 100 || !hasRuns) {
       return `${id} is lifted: ${scope === 'global' ? 'everything' : scope} may continue`;
     }
     const subject = scope === 'global' ? 'every stopped run' : scope;
-    return `${id} is lifted: ${isMeshScope(scope) ? 'programs' : 'agents'} of ${subject} restart in stages: ${share} %, then 50 %, then all`;
+    return `${id} is lifted: agents of ${subject} restart in stages: ${share} %, then 50 %, then all`;
   };
   const { scope, still } = reports.at(-1)!;
   const coveringHalt = still.find((row) => row.scope === 'global' || row.scope === scope);
@@ -81,32 +81,21 @@ async function effectLines(directory: DirectoryDeployment, halt: HaltRow): Promi
   const stopped = explained.ok
     ? explained.value.lines.filter(({ kind, what }) => kind === 'acknowledged' && what !== 'stopped nothing')
     : [];
-  const stages = isMeshScope(halt.scope)
-    ? 'all agents answer again, and their programs resume in stages'
-    : 'agents resume in stages';
   return [
     formatHalt(halt),
     ...stopped.map(({ who, what }) => `  ${participantName(who)} ${what}`),
-    HALT_MODES[halt.level].liftedBy === 'thaw' || (!mayHaveRuns(directory) && !isMeshScope(halt.scope))
+    HALT_MODES[halt.level].liftedBy === 'thaw' || !mayHaveRuns(directory)
       ? 'Once it is lifted, all work resumes immediately.'
-      : `Once it is lifted, ${stages}: 10 %, then 50 %, then all.`,
+      : 'Once it is lifted, agents resume in stages: 10 %, then 50 %, then all.',
   ];
 }
 
 /**
- * Whether the state directory may contain runs or a mesh, which resume in stages. False if it has only the `hosts` folder of
+ * Whether the state directory may contain runs, which resume in stages. False if it has only the `hosts` folder of
  * flows, fleets and other hosts, which resume by themselves and all at once.
  */
 function mayHaveRuns({ home }: DirectoryDeployment): boolean {
-  return ['runs', 'mesh'].some((entry) => existsSync(join(home, entry))) || !existsSync(join(home, 'hosts'));
-}
-
-/**
- * Whether the scope is a mesh or a part of one. A mesh's agents all resume at once, and only the external programs that they run
- * resume in stages.
- */
-function isMeshScope(scope: string): boolean {
-  return /^(?:mesh$|sector\/|cluster\/)/.test(scope);
+  return existsSync(join(home, 'runs')) || !existsSync(join(home, 'hosts'));
 }
 
 function pendingConfirmationText({ id, confirmed, needs, until }: ResumeReport): string {

@@ -9,7 +9,7 @@ import { MESSAGE_FILTER, MESSAGE_STATE, RUNNING_FLEET } from './fleet.ts';
 
 const TARGET_USAGE = '[run/N | fleet/NAME | agent/NAME | host/REALM/NAME | ... | all]';
 const TARGET_HELP =
-  'The target is a run, a fleet or flow (`fleet/NAME`), a host as `skein verify --all` names it, an agent (`agent/NAME` everywhere, `agent:FLEET/NAME` in one fleet), `mesh`, or a scope such as `sector/7` or `venue/x`. The default is `all`: everything in the state directory. In the home of a cluster node, or with `--store`, the order covers every node of the database, and each is listed as acknowledged or silent.';
+  'The target is a run, a fleet or flow (`fleet/NAME`), a host as `skein verify --all` names it, an agent (`agent/NAME` everywhere, `agent:FLEET/NAME` in one fleet), or a scope such as `venue/x`. The default is `all`: everything in the state directory. In the home of a cluster node, or with `--store`, the order covers every node of the database, and each is listed as acknowledged or silent.';
 
 /** The flags that `halt`, `reduce` and `freeze` share. */
 const HALT_ORDER_FLAGS: Flags = {

@@ -39,7 +39,7 @@ const HaltPlan = Type.Object(
     participants: Type.Array(Type.Object({ name: Type.String(), live: Type.Boolean() }), {
       description: 'The hosts and supervisors that work in the scope, or in a cluster all nodes',
     }),
-    scopes: Type.Array(Type.String(), { description: 'The fleets, agents, runs and mesh that could be halted' }),
+    scopes: Type.Array(Type.String(), { description: 'The fleets, agents and runs that could be halted' }),
     resumeNeeds: Type.Integer({ description: 'How many operators must confirm a resume' }),
     roles: Texts,
     serverCanResume: Type.Boolean({ description: "Whether the server's key counts as one of them" }),

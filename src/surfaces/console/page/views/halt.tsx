@@ -67,8 +67,7 @@ function scopeName(scope: string): string {
   return scope
     .replace(/^host\/flow\//, 'Fleet ')
     .replace(/^agent\//, 'Agent ')
-    .replace(/^run\//, 'Run ')
-    .replace(/^mesh$/, 'The mesh');
+    .replace(/^run\//, 'Run ');
 }
 
 /**
