@@ -1,4 +1,4 @@
-/** CPU and memory of thirty idle shards in one process. Baseline in each round: three. */
+/** CPU and memory of a fleet of thirty idle shards. Baseline in each round: three. */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -7,7 +7,7 @@ import type { Measurement } from '../tools/bench/measurement.ts';
 import { temporary } from '../tools/bench/repositories.ts';
 
 const ROUNDS = 3;
-const IDLE_SECONDS = 50; // one heartbeat interval of thirty idle shards, so that each of them sends one
+const IDLE_SECONDS = 30;
 const IDLE = fileURLToPath(new URL('shards/idle.ts', import.meta.url));
 
 interface Cost {

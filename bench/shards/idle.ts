@@ -1,14 +1,16 @@
-/** Opens shards in this process, leaves them idle, and prints their cost as JSON. Arguments: state directory, shards, seconds. */
+/** Opens a fleet of shards, leaves it idle, and prints its cost as JSON. Arguments: state directory, shards, seconds. */
 import { setTimeout as after } from 'node:timers/promises';
-import { openShard, type Shard } from 'skein';
+import { defineContract, fleet, Type } from 'skein/fleet';
+import { shard } from 'skein/shards';
 
-const SETTLING_MS = 15_000; // the first heartbeats and the first witnessed checkpoint belong to opening
+const SETTLING_MS = 15_000; // the first witnessed checkpoint belongs to opening
 const [home = '', count, seconds] = process.argv.slice(2);
 
-const shards: Shard[] = [];
-for (let n = 0; n < Number(count); n++) {
-  shards.push(await openShard({ home, name: `shard-${n}`, work: n === 0 ? {} : { echo: ({ input }) => input } }));
-}
+const Echo = defineContract('echo', Type.Object({ domain: Type.String() }));
+const names = Array.from({ length: Number(count) }, (_, n) => `shard-${n}`);
+const agents = names.map((name) => shard(name, { offers: [Echo], scope: { domain: name } }, () => name));
+const app = await fleet({ name: 'idle', agents }).open({ home });
+
 await after(SETTLING_MS);
 const began = performance.now();
 const before = process.cpuUsage();
@@ -17,11 +19,9 @@ const { user, system } = process.cpuUsage(before);
 const cpuPercent = (user + system) / 10 / (performance.now() - began);
 const rssMb = process.memoryUsage.rss() / 1e6;
 
-// Being quiet must not have cost them their membership.
-const answer = await shards[0]!.need('echo', 7);
-const status = await shards[0]!.status();
-if (!answer.ok || status.shards.length !== shards.length) {
-  throw new Error(`the fleet fell apart: ${JSON.stringify([answer, status])}`);
+for (const domain of names) {
+  const winner = await app.call(Echo, { domain });
+  if (winner !== domain) throw new Error(`${String(winner)} answered for ${domain}`);
 }
 console.log(JSON.stringify({ cpuPercent, rssMb }));
-await Promise.all(shards.map((shard) => shard.close()));
+await app.close();

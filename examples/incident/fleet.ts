@@ -4,8 +4,9 @@
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { agent, defineContract, fleet, type FleetDefinition, Type } from 'skein/fleet';
-import { type BidContext, entity, IncidentStatus, shard } from 'skein/shards';
+import { type BidContext, entity, IncidentStatus, shard, type ShardInstance } from 'skein/shards';
 import type { Screen } from './screen.ts';
 import type { ServiceState } from './service.ts';
 
@@ -19,6 +20,8 @@ export const Service = entity(
 );
 /** The monitor's finding: how many requests wait for a worker. */
 export const Alert = defineContract('alert', Type.Object({ service: Type.String(), queued: Type.Integer() }));
+/** Asks how many workers the service will need once its traffic has grown by this factor. */
+export const Forecast = defineContract('forecast', Type.Object({ growth: Type.Number() }));
 const AddCapacity = defineContract(
   'add-capacity',
   Type.Object({ service: Type.String(), incident: Type.String(), recalled: Type.Optional(Type.Integer()) }),
@@ -27,6 +30,7 @@ const AddCapacity = defineContract(
 
 const WORKER_USD = 0.1;
 const CALL_OUT_USD = 5;
+const OBSERVATION_MS = 300;
 
 type OnWorker = (workers: number, planner: string, child: ChildProcess) => void;
 type Bidding = BidContext<Record<string, never>, { service: typeof Service }>;
@@ -37,10 +41,24 @@ export function incidentFleet(
   isHealthy: () => Promise<boolean>,
   onWorker: OnWorker,
 ): FleetDefinition {
-  const detection = shard('infrastructure', { offers: [Alert] }, async ({ service, queued }, ctx) => {
+  /** Watches the service for a moment. It blocks its instance meanwhile, so forecasts queue up. */
+  async function forecast(growth: number, { name, role }: ShardInstance): Promise<number> {
+    await sleep(OBSERVATION_MS);
+    const { customers } = (await (await fetch(`${url}/state`)).json()) as ServiceState;
+    const workers = Math.ceil(customers * growth);
+    const rebalanced = role === Forecast.type ? ', in its rebalanced role' : '';
+    screen.say(name, `forecasts ${workers} workers for ${growth} times the traffic${rebalanced}`);
+    return workers;
+  }
+
+  const watching = { offers: [Alert, Forecast], concurrency: 1, instances: { max: 2, growAfterMs: 100 } } as const;
+  const detection = shard('infrastructure', watching, async (request, ctx) => {
+    if ('growth' in request) return ctx.step('forecast', () => forecast(request.growth, ctx.instance));
+
+    const { service, queued } = request;
     await ctx.step('report', () => screen.say('infrastructure', `1 detection: publishes that ${service} is degraded`));
     await ctx.call(IncidentStatus, { incident: service, status: 'open' });
-    await Service.publish(ctx, service, { status: 'degraded', queued });
+    return Service.publish(ctx, service, { status: 'degraded', queued });
   });
 
   const application = agent(

@@ -4,12 +4,14 @@
  * The monitor counts queued requests, and only reports their latency, which depends on the machine. When piped, the demo prints JSON,
  * and the narration goes to standard error.
  *
+ * A burst of capacity forecasts then overloads the infrastructure shard, which gets an instance with forecasting as its role.
+ *
  * The outcome is recorded in memory, in the state directory given as the argument (default: `.skein`). The next run recalls it and
  * starts with the capacity that worked.
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
-import { Alert, incidentFleet, Service } from './fleet.ts';
+import { Alert, Forecast, incidentFleet, Service } from './fleet.ts';
 import { Screen } from './screen.ts';
 import { type Round, Traffic } from './traffic.ts';
 
@@ -17,13 +19,15 @@ const SERVICE = 'api-service';
 const WORKERS = 2;
 const NEW_CUSTOMERS = 5;
 const WANTED_MS = 500;
+const GROWTHS = [1.5, 2, 3, 4, 5, 10];
 const KILLED_AFTER = 2; // workers that the first planner has started
 
 const screen = new Screen(WANTED_MS);
 screen.begin(
   'An API slows down',
   `Starting a service with two workers, and a fleet whose planner can grow to two instances.
-Follow the seven numbered steps. One planner is killed in mid-repair, and another continues after its last step.`,
+Follow the seven numbered steps. One planner is killed in mid-repair, and another continues after its last step.
+Afterwards, a burst of forecasts makes the fleet rebalance a role.`,
 );
 const [port] = (await once(fork(new URL('service.ts', import.meta.url), [String(WORKERS)]), 'message')) as [number];
 const url = `http://127.0.0.1:${port}`;
@@ -73,6 +77,9 @@ await app.settled();
 const recoveryMs = Math.round(performance.now() - detectedAt);
 traffic.customers = 0;
 await sending;
+
+screen.say('review', `asks infrastructure for ${GROWTHS.length} capacity forecasts at once`);
+await Promise.all(GROWTHS.map((growth) => app.call(Forecast, { growth })));
 const { value: known } = await app.call(Service.Delta, { entity: SERVICE });
 await app.close();
 screen.end({

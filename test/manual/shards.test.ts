@@ -1,81 +1,48 @@
-/** The examples of docs/reference/open-shard.md, as a reader runs them. */
-import { setTimeout as after } from 'node:timers/promises';
-import { expect, it, onTestFinished } from 'vitest';
-import { readShards } from '../../src/features/shards/inspect.ts';
+/** The examples of docs/reference/fleet-shards.md and the starter of shards, as a reader runs them. */
+import { expect, it } from 'vitest';
+import { until } from '../support/poll.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/reference/open-shard.md');
+const page = blocksOf('docs/reference/fleet-shards.md');
 
-it.each([
-  ['shards.ts', blockOf(page, { heading: 'Quick start', language: 'text' }).text],
-  ['standby.ts', 'paid by standby\n'],
-  ['access.ts', 'denied\n'],
-  ['state.ts', 'degraded\n'],
-  ['health.ts', "down [ 'database' ]\n"],
-])('%s prints what the page shows', async (file, expected) => {
-  const { code, stdout, stderr } = await scratchProject().run(blockOf(page, { file }));
-  expect(code, stderr).toBe(0);
-  expect(stdout).toBe(expected);
-});
-
-it('in the documented example, setting an optimization goal changes which shard wins the bidding', async ({ annotate }) => {
+it.for([
+  ['entities.ts', 'Entities'],
+  ['health.ts', 'Health graph'],
+  ['authority.ts', 'Authority and trust'],
+  ['grow.ts', 'Instances'],
+  ['roles.ts', 'Role rebalancing'],
+  ['goals.ts', 'Goals and costs'],
+])('%s prints what the page shows', async ([file, heading], { annotate }) => {
   await annotate('runs a fleet in a new process');
-  const guide = blocksOf('docs/reference/fleet-shards.md');
-  const { stdout, stderr } = await scratchProject().run(blockOf(guide, { file: 'goals.ts' }));
-  expect(stdout, stderr).toBe(blockOf(guide, { heading: 'Goals and costs', language: 'text' }).text);
+  const { stdout, stderr } = await scratchProject().run(blockOf(page, { file }));
+  expect(stdout, stderr).toBe(blockOf(page, { heading, language: 'text' }).text);
 });
 
-it('the documented entity triggers its repair', async () => {
-  const guide = blocksOf('docs/reference/fleet-shards.md');
-  const { stdout, stderr } = await scratchProject().run(blockOf(guide, { file: 'entities.ts' }));
-  expect(stdout, stderr).toBe(blockOf(guide, { heading: 'Entities', language: 'text' }).text);
-});
-
-it('the documented autoscaling shard grows to three instances', async ({ annotate }) => {
+it('the starter runs as generated, and responds to a full disk', async ({ annotate }) => {
   await annotate('runs a fleet in a new process');
-  const guide = blocksOf('docs/reference/fleet-shards.md');
-  const { stdout, stderr } = await scratchProject().run(blockOf(guide, { file: 'grow.ts' }));
-  expect(stdout, stderr).toBe(blockOf(guide, { heading: 'Instances', language: 'text' }).text);
-});
-
-it('the starter runs outside git, responds to an incident, and survives the kill of a shard with a standby', async ({
-  annotate,
-}) => {
-  await annotate('starts four shards in processes of their own, and waits for a lease to expire');
   const project = scratchProject({ env: { FREE_PERCENT_MIN: '101' } }); // no disk has that much space
-  const home = `${project.directory}/.skein`;
-  onTestFinished(async () => {
-    for (const { pid } of (await readShards(home)).shards) if (pid !== null) process.kill(pid, 'SIGKILL');
-  });
-  const run = async (command: string, exitCode = 0) => {
+  const run = async (command) => {
     const { code, stdout, stderr } = await project.run(command);
-    expect(code, stdout + stderr).toBe(exitCode);
+    expect(code, stdout + stderr).toBe(0);
     return JSON.parse(stdout);
   };
-  const states = async () => (await run('skein shards status')).shards.map(({ name, state }) => `${name} ${state}`);
-  const [init, spawn, spawnStandby, status, retire] = blockOf(page, { language: 'sh' }).text.trim().split('\n');
-  await run(init);
-  const spawned = (await run(spawn)).shards;
-  await run(spawnStandby);
-  while (!project.read('.skein/logs/fleet-application.log').includes('"repair":{"ok":true')) await after(100);
-  const { shards, health } = await run(`cd / && ${status} --home '${home}'`);
-  expect(shards).toMatchObject([
-    { name: 'application', state: 'active', capabilities: ['self_healing', 'ingestion'] },
-    { name: 'infrastructure', state: 'active' },
-    { name: 'preventive', state: 'active' },
-    { name: 'preventive-2', state: 'standby' },
+  await run('skein init --shards');
+  const running = project.start('skein up');
+  await running.waitFor(/is up/);
+
+  expect(JSON.stringify(await run("skein send probe '{}' --wait"))).toContain('degraded');
+  await running.waitFor(/free \d+ bytes/);
+  const { fleetShards, health } = await until(async () => {
+    const status = await run('skein shards');
+    return status.fleetShards.every(({ completed }) => completed > 0) && status;
+  });
+  expect(fleetShards.map(({ name, failed }) => [name, failed])).toEqual([
+    ['application', 0],
+    ['infrastructure', 0],
+    ['preventive', 0],
   ]);
   expect(health).toMatchObject([{ id: 'app', status: 'degraded', causes: ['disk'] }, { id: 'disk' }]);
-  expect((await run(`${spawn} application`, 1)).details[0]).toContain('in use');
-  expect((await run('skein shards retire preventiv', 2)).what).toContain('did you mean');
 
-  process.kill(spawned.find(({ name }) => name === 'preventive').pid, 'SIGKILL');
-  while (!(await states()).includes('preventive-2 active')) await after(1000);
-  expect(await states()).toContain('preventive stopped');
-  await run(`${spawn} preventive`);
-  expect(await states()).toContain('preventive standby');
-  await run(retire);
-  expect(await states()).toEqual(
-    ['application', 'infrastructure', 'preventive', 'preventive-2'].map((name) => `${name} retired`),
-  );
+  const denied = await project.run(`skein send heal '{"domain":"infrastructure","bytesToFree":1}' --wait`);
+  expect(denied.stdout + denied.stderr).toMatch(/infrastructure failed.*polic/);
 }, 180_000);

@@ -67,6 +67,7 @@ export const SLOW: readonly string[] = [
   'test/manual/*.test.ts',
   'test/features/llm/*.test.ts',
   'test/{features/fleet,surfaces/cli}/project/*.test.ts',
+  'test/features/fleet/shards/coordination.test.ts',
   'examples/{cost,memory}/main.test.ts',
   'src/features/memory/core/steps-at-scale.test.ts',
   'src/features/run/goals/health/health.test.ts',

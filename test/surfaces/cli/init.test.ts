@@ -62,11 +62,11 @@ test('outside git, doctor finds nothing missing and init writes a fleet', async 
   expect((await skein(directory, 'init')).document).toMatchObject({ path: join(directory, 'fleet.ts'), written: true });
 });
 
-test.each(['init --fleet', 'init --chat', 'init', 'shards init'])('the starter of skein %s has a .gitignore', async (line) => {
+test.each(['init --fleet', 'init --chat', 'init', 'init --shards'])('the starter of skein %s has a .gitignore', async (line) => {
   const made = scratchProject();
   const { directory } = made;
   const read = (path) => made.read(path);
-  if (line !== 'shards init') expect((await skein(directory, ...line.split(' '), '--print')).code).toBe(0);
+  expect((await skein(directory, ...line.split(' '), '--print')).code).toBe(0);
   expect(readdirSync(directory)).toEqual([]);
   expect((await skein(directory, ...line.split(' '))).code).toBe(0);
   expect(read('.gitignore')).toBe('node_modules\n.env\n.skein\n');
