@@ -3,7 +3,9 @@ import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
 import { temporaryDirectory } from '../../test/support/temporary.ts';
 
-it('repairs a slow API although the planner is killed, rebalances a role, and reuses the fix from memory the next time', async ({ annotate }) => {
+it('repairs a slow API although the planner is killed, rebalances a role, and reuses the fix from memory the next time', async ({
+  annotate,
+}) => {
   await annotate('puts a real service under load, and kills a shard, twice');
   const home = temporaryDirectory('incident-memory');
   const main = fileURLToPath(new URL('main.ts', import.meta.url));
