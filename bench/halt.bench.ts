@@ -1,5 +1,5 @@
 /**
- * How quickly a halt from another process takes effect: on 30,000 mesh agents that wait for their target time, and on the programs
+ * How quickly a halt from another process takes effect: on 30,000 members that wait for their target time, and on the programs
  * of a host whose event loop hangs. Baseline in the same run: writing the halt durably, which every halt has to wait for.
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
@@ -91,10 +91,8 @@ export default async function haltBench(): Promise<Measurement[]> {
       acknowledged.push(performance.now() - began);
       const at = Date.now();
       if (at < target) parked += 1;
-      const { stopped, left } = register.acknowledged(epoch).find(({ who }) => who === 'mesh')!;
-      if (stopped[0] !== `${AGENTS} agents of mesh` || left.length > 0) {
-        throw new Error(`not everybody stopped: ${left.join(', ')}`);
-      }
+      const left = register.acknowledged(epoch).flatMap((answer) => answer.left);
+      if (left.length > 0) throw new Error(`not everybody stopped: ${left.join(', ')}`);
       const { committed, last } = await ask<CommitSummary>('over');
       if (last > at) late += committed;
       write(epoch);
@@ -126,7 +124,7 @@ export default async function haltBench(): Promise<Measurement[]> {
     const partitioned = Math.max(...Array.from({ length: STORIES }, (_, seed) => simulateLeases(seed, correctHandler).longestMs));
     return [
       {
-        name: 'Halt of 30,000 mesh agents, until acknowledged',
+        name: 'Halt of 30,000 members, until acknowledged',
         unit: 'ms',
         samples: acknowledged,
         baseline: { name: 'durable write', samples: durable },

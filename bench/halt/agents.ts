@@ -1,55 +1,72 @@
 /**
- * A live mesh under a halt record, in a process of its own. Told by a line on its standard input what to do, it answers by one on its
- * standard output: `park` has its agents ready for a T that is still to come, `over` waits for what becomes of that, and says when the
- * last one committed. Ends with its input.
+ * A fleet with joined members, in a process of its own. It answers each line of its standard input with a line of JSON: `park`
+ * has the members prepare for a target time that is still to come, and `over` waits for the end of that action, and says when the
+ * last member committed. It ends with its input.
  */
 import { createInterface } from 'node:readline';
 import { setTimeout as after } from 'node:timers/promises';
-import { openMesh, type Told } from '../../src/entry/index.ts';
+import { agent, defineContract, fleet, joinMesh, Type } from '../../src/entry/index.ts';
 
 const [home, count] = process.argv.slice(2) as [string, string];
+const LEAD_MS = 2_000;
 const LOOK_MS = 2;
 const AGAIN_MS = 100;
+const Go = defineContract('go', Type.Object({}));
 
 export interface Parked {
-  readonly ready: number;
   readonly target: number;
 }
 export interface CommitSummary {
   readonly committed: number;
-  /** Host time, ms; 0: nobody did. */
+  /** In milliseconds since the epoch, or 0 if no member committed. */
   readonly last: number;
 }
 
-const mesh = await openMesh({ agents: Number(count), home, work: 'pace' });
+let prepared = 0;
+let committed = 0;
+let last = 0;
+const desk = agent('desk', { offers: [defineContract('ping', Type.Null())] }, () => null);
+const app = await fleet({ name: 'bench', agents: [desk] }).open({ home, onEvent() {} });
+const joined = await joinMesh({
+  home,
+  members: Array.from({ length: Number(count) }, (_, i) => `member-${i}`),
+  actions: [Go],
+  prepare() {
+    prepared += 1;
+  },
+  commit() {
+    committed += 1;
+    last = Date.now();
+  },
+});
 const printJson = (what: unknown): void => void process.stdout.write(`${JSON.stringify(what)}\n`);
 
-/** Most of them. After a resume the mesh needs a moment, and refuses until then. */
-async function park(): Promise<{ readonly operation: () => Promise<Told>; readonly parked: Parked }> {
+/** Starts an action and waits until all are prepared. After a resume, the fleet refuses actions for a moment. */
+async function park(): Promise<{ readonly over: Promise<unknown>; readonly target: number }> {
   for (;;) {
-    const operation = mesh.everybody('go on');
-    const over = operation.then(() => true);
+    prepared = 0;
+    committed = 0;
+    last = 0;
+    const target = Date.now() + LEAD_MS;
+    const over = app.mesh.act(Go, {}, { at: target, outcomes: 'exceptions' }).then(() => true);
     while (!(await Promise.race([over, after(LOOK_MS, false)]))) {
-      const [shown] = mesh.picture.operations;
-      if (shown !== undefined && shown.target > Date.now() && shown.prepared > Number(count) / 2) {
-        return { operation: () => operation, parked: { ready: shown.prepared, target: shown.target } };
-      }
+      if (prepared === Number(count) && target > Date.now()) return { over, target };
     }
     await after(AGAIN_MS);
   }
 }
 
 printJson('ready');
-let present: (() => Promise<Told>) | undefined;
+let present: Promise<unknown> | undefined;
 for await (const line of createInterface({ input: process.stdin })) {
   if (line === 'park') {
-    const { operation, parked } = await park();
-    present = operation;
-    printJson(parked);
+    const { over, target } = await park();
+    present = over;
+    printJson({ target } satisfies Parked);
   } else {
-    const { picture } = await present!();
-    const last = picture?.offUs == null ? 0 : picture.target + picture.offUs.max / 1_000;
-    printJson({ committed: picture?.committed ?? 0, last } satisfies CommitSummary);
+    await present;
+    printJson({ committed, last } satisfies CommitSummary);
   }
 }
-await mesh.close();
+await joined.leave();
+await app.close();

@@ -44,7 +44,6 @@ export {
   retryOrDropLetters,
 } from './dead-letters.ts';
 export { isDiskFull, untilSpace } from './disk-space.ts';
-export { storePath, storeDirectory } from './mesh-store-path.ts';
 export { POLICY_LEDGER, policyStore, appendPolicy, policyVersion } from './policy/ledger.ts';
 export { ProblemError, refuse, unwrap } from './problem.ts';
 export { forgetLedger } from './witness.ts';

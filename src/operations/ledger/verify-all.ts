@@ -21,7 +21,7 @@ import { readLedgerName } from '../../runtime/embedded/store/ledger/ledger-name.
 import { readStoreStatus } from '../../runtime/embedded/store/reading.ts';
 import { readWitness, WITNESS_NAME } from '../../runtime/embedded/store/ledger/witness.ts';
 import { hostAddress } from '../../platform/host-address.ts';
-import { storePath as meshStore } from '../../platform/mesh-store-path.ts';
+import { findMeshStores } from '../../migrations/operations/ledger/mesh-stores.ts';
 import { POLICY_LEDGER, policyStore } from '../../platform/policy/ledger.ts';
 import { refuse } from '../../platform/problem.ts';
 import { verifyRun } from '../../features/run/history/verify-records.ts';
@@ -140,9 +140,7 @@ export function findLedgerStores(
     if (existsSync(store)) stores.set(name, store);
     else gone.push(name);
   }
-  for (const meshName of existsSync(join(places.home, 'mesh')) ? readdirSync(join(places.home, 'mesh')) : []) {
-    if (existsSync(meshStore(places.home, meshName))) stores.set(`mesh/${meshName}`, meshStore(places.home, meshName));
-  }
+  for (const [name, store] of findMeshStores(places.home)) stores.set(name, store);
   const knownPaths = new Set(stores.values());
   for (const id of existsSync(hostsDirectory(places)) ? readdirSync(hostsDirectory(places)) : []) {
     const store = storePathForOrigin(places, id);

@@ -11,7 +11,7 @@ import { verifyLedger } from '../../runtime/embedded/store/ledger/ledger-check.t
 import { issueProof } from '../../runtime/embedded/store/ledger/proof.ts';
 import { withKeptCheckpoint } from '../../runtime/embedded/store/ledger/saved-checkpoints.ts';
 import { readDeadLetterRecords, retryOrDropLetter } from '../../platform/dead-letters.ts';
-import { storePath as meshStore } from '../../platform/mesh-store-path.ts';
+import { meshStorePath } from '../../migrations/operations/ledger/mesh-stores.ts';
 import { POLICY_LEDGER, policyStore } from '../../platform/policy/ledger.ts';
 import { refuse } from '../../platform/problem.ts';
 import { viewFromRecords } from '../../features/run/projection.ts';
@@ -146,7 +146,8 @@ export function decideLetter(site: Site, run: string, key: string, action: 'retr
  */
 function ledgerPath(site: Site, name: string): string {
   if (name === POLICY_LEDGER) return policyStore(site.places.home);
-  if (/^mesh\/\d+$/.test(name)) return meshStore(site.places.home, name.slice('mesh/'.length));
+  const meshStore = meshStorePath(site.places.home, name);
+  if (meshStore !== null) return meshStore;
   return (name.startsWith('host/') ? hostStore(site.places, name) : null) ?? site.places.store(name);
 }
 

@@ -42,7 +42,7 @@ export const REMOVED: ReadonlyMap<string, string> = new Map([
   ['mesh answer', 'answer in the inbox of skein console'],
   ['mesh cancel', 'interrupt skein delegate, which cancels its task'],
   ['mesh backup', 'use skein backup'],
-  ['mesh restore', 'use skein restore, which also reads the files of skein mesh backup'],
+  ['mesh restore', 'read the file with skein mesh conflicts FILE and skein mesh incidents FILE'],
   ['simulate mesh', "use skein simulate FLEET_FILE, which also simulates a fleet's mesh"],
   ['broadcast --strategy', 'use skein mesh act --strategy'],
   ['ask --strategy', 'leave out --strategy; --sample sets how many members are asked'],

@@ -1,6 +1,7 @@
 /** `skein restore`: restores a backup from a file or an S3 object, either completely or not at all. */
 import { resolve } from 'node:path';
 import { plural } from '../../../core/kernel/plural.ts';
+import { refuseMeshBackup } from '../../../migrations/surfaces/cli/standalone-mesh.ts';
 import type { ArchiveStorage, RestoreReport } from '../../../operations/backup/index.ts';
 import { isObjectUrl, withObjectStorage } from '../../../operations/object-storage.ts';
 import { ProblemError } from '../../../platform/problem.ts';
@@ -15,6 +16,7 @@ export async function restoreCommand(flags: Parsed, surface: Surface): Promise<R
   if (name === undefined) {
     throw new ProblemError({ kind: 'usage', what: 'skein restore requires a backup file', next: 'skein restore FILE' });
   }
+  refuseMeshBackup(name, surface);
   const passphrase = backupPassphrase(surface, flags.on('keys'));
   if (passphrase === undefined) {
     throw new ProblemError({

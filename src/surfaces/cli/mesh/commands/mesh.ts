@@ -54,9 +54,15 @@ export async function meshCommand(flags: Parsed, surface: Surface, commands: Com
       }
       return (await import('../member-reports.ts')).printReport(action, flags, surface);
     case 'incidents':
+    case 'conflicts': {
+      const { printStandaloneMesh } = await import('../../../../migrations/surfaces/cli/standalone-mesh.ts');
+      if (await printStandaloneMesh(action, first, flags, surface)) return 0;
+      if (action === 'conflicts') return (await import('../member-incidents.ts')).printConflicts(first, flags, surface);
+      if (first !== undefined) {
+        throw new ProblemError({ kind: 'usage', what: `unexpected argument "${first}"`, next: 'skein mesh incidents' });
+      }
       return (await import('../member-incidents.ts')).printIncidents(flags, surface);
-    case 'conflicts':
-      return (await import('../member-incidents.ts')).printConflicts(first, flags, surface);
+    }
     case 'resolve':
       throw new ProblemError({ kind: 'usage', what: "a member's conflict ends when it is healed", next: 'skein heal MEMBER' });
     case 'freeze':
