@@ -23,7 +23,7 @@ try {
   while ((await mesh.conflicts({})).total < 2) await sleep(100);
   const [{ id }] = (await mesh.conflicts({ agent: 9 })).conflicts;
   await new Desk(mesh).answer({ verb: 'resolve', target: id, text: 'the invoice is in EUR' });
-  mesh.kill(Uint32Array.of(12, 13));
+  mesh.kill(mesh.agentsOf('cluster/1'));
   while ((await mesh.incidents(100)).length === 0) await sleep(100);
 
   await new Desk(mesh).answer({ verb: 'on-call', name: 'reviewer', windows: [{ days: [0, 1, 2, 3, 4, 5, 6], from: 0, to: 1440 }] });
