@@ -9,5 +9,5 @@ export { registerDirectory } from './directory.ts';
 export { HeldLease, type HeldLeaseOptions } from './held-lease.ts';
 export { PEER_BYTES_MAX, PEER_PENDING_MAX } from './outbox.ts';
 export { aroundDifference, type Replayed, replay } from './replay.ts';
-export { KEYS_TABLE } from './dedupe.ts';
+export { Dedupe, KEYS_STATE_TABLE, KEYS_TABLE, parseReply } from './dedupe.ts';
 export type { HOST_TABLES } from './tables.ts';

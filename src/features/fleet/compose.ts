@@ -118,7 +118,7 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
       const address = agentAddress(name, agent.name);
       return {
         ...memoryMethods(memory, ctx, address, beforeCommit),
-        ...callMethods(offered, ctx, address),
+        ...callMethods(remote, offered, ctx, address),
         ...meshMethods(ctx, agent.name),
         callback: callbackMethod(name, ctx),
         ...flagMethod(parts.flags, flags, ctx, agent),

@@ -21,7 +21,11 @@ export interface Vocabulary {
     readonly contract: Contract;
     readonly senders: readonly string[];
     readonly receivers: readonly string[];
+    /** Whether the agents of other fleets can call it. */
+    readonly isOffered?: boolean;
   }[];
+  /** Whether this can be the name of another fleet's agent. */
+  readonly isForeignAgent?: (name: string) => boolean;
   /** For each agent, the activity that starts its handler and the contracts that it accepts. */
   readonly handlers: readonly { readonly activity: string; readonly agent: string; readonly inputs: readonly Contract[] }[];
   /** The trust level of each sender and receiver. */
@@ -127,13 +131,18 @@ function buildCedarSchema({ messages, handlers }: Vocabulary, decimalFields: Rea
  * Finds the mistakes that Cedar's validator misses: a permit, a misspelled name or annotation, and an impossible sender or
  * receiver.
  */
-function findMistakes({ json }: CedarPolicy, { messages, handlers }: Vocabulary): readonly string[] {
+function findMistakes({ json }: CedarPolicy, { messages, handlers, isForeignAgent }: Vocabulary): readonly string[] {
   const { effect, annotations = {}, principal, action, resource } = json as PolicyJson;
   if (effect !== 'forbid') return ['this policy can only restrict: write forbid, with @approval("why") to require approval'];
   const misspelled = Object.keys(annotations).find((name) => name !== 'approval' && nearest(name, ['approval']) !== null);
   if (misspelled !== undefined) return [`unknown annotation @${misspelled}; did you mean @approval?`];
   const names = [...new Set(messages.flatMap(({ senders, receivers }) => [...senders, ...receivers]))];
-  const unknown = namesIn(json, ['Agent', 'Resource']).filter((name) => !names.includes(name));
+  const isCallable = messages.some(
+    ({ contract, isOffered }) => isOffered === true && contract.type === (action.entity?.id ?? contract.type),
+  );
+  const isCaller = (name: string): boolean => isCallable && isForeignAgent?.(name) === true;
+  const named = [...namesIn(json, ['Agent']).filter((name) => !isCaller(name)), ...namesIn(json, ['Resource'])];
+  const unknown = [...new Set(named)].filter((name) => !names.includes(name));
   if (unknown.length > 0) return unknown.map((name) => `unknown name "${name}"; the names are ${names.join(', ')}`);
   // Cedar would suggest the action with the most similar spelling, which is never the contract's full name.
   const misnamed = namesIn(json, ['Action']).flatMap((name) => {
@@ -149,7 +158,7 @@ function findMistakes({ json }: CedarPolicy, { messages, handlers }: Vocabulary)
   const handler = handlers.find(({ activity }) => `do ${activity}` === type);
   const from = principal.entity?.id;
   const to = resource.entity?.id;
-  if (message !== undefined && from !== undefined && !message.senders.includes(from)) {
+  if (message !== undefined && from !== undefined && !message.senders.includes(from) && !isCaller(from)) {
     return [
       `${from} never sends ${type}: the principal is the sender (${message.senders.join(', ')}) and the resource is the receiver`,
     ];

@@ -1,30 +1,37 @@
 /**
  * Implements `ctx.call` for a contract that no agent of the fleet offers. The handler calls the system agent `skein-call`
- * instead, and is suspended like any other caller, while that agent forwards the request to a shard or another fleet.
+ * instead, and is suspended like any other caller, while that agent forwards the request to another fleet.
  */
 import { type Contract, type DataOf, defineContract, isContract, Type } from '../../../core/protocol/index.ts';
 import { CALL_AGENT } from '../engine/core/plan.ts';
 import { agent } from '../engine/definition/agent.ts';
 import type { Agent, AgentContext } from '../engine/index.ts';
-import { type Caller, callerFromContext } from '../memory/context-methods.ts';
+import type { Answered } from './peers.ts';
 import { parseGivenData } from '../engine/storage/data-hash.ts';
 import { withWork } from '../engine/execution/work-ids.ts';
 
-/** How long a shard may take to answer. */
-export const REMOTE_CALL_MS: number = 24 * 3_600_000;
-
 /**
- * The interface for calling shards outside the fleet. A call that fails is retried with the same idempotency key, unless the
- * error is a `NonRetryableError`.
+ * The interface for calling other fleets. A call that fails is retried with the same idempotency key, unless the error is a
+ * `NonRetryableError`.
  */
 export interface RemoteCalls {
-  /** Sends a request and resolves with the result. `by` is the shard that answered. */
-  call(type: string, data: unknown, caller: Caller): Promise<{ readonly result: unknown; readonly by: string }>;
+  /** Sends a request and resolves with the result. */
+  call(type: string, data: unknown, caller: RemoteCaller): Promise<Answered>;
+  /** Whether bids choose the callee of a call that is made now. Default: false. */
+  holdsBids?(): boolean;
 }
 
-const RemoteCall: Contract<{ caller: string; type: string; data: unknown }> = defineContract(
+export interface RemoteCaller {
+  /** `agent:<fleet>/<agent>` */
+  readonly agent: string;
+  readonly holdsBids: boolean;
+  /** The context of `skein-call`. */
+  readonly ctx: Pick<AgentContext, 'message' | 'idempotencyKey' | 'signal' | 'step' | 'onAbort' | 'busy'>;
+}
+
+const RemoteCall: Contract<{ caller: string; type: string; data: unknown; holdsBids?: boolean }> = defineContract(
   'skein.intent.call.v1',
-  Type.Object({ caller: Type.String(), type: Type.String(), data: Type.Unknown() }),
+  Type.Object({ caller: Type.String(), type: Type.String(), data: Type.Unknown(), holdsBids: Type.Optional(Type.Boolean()) }),
 );
 
 /**
@@ -32,6 +39,7 @@ const RemoteCall: Contract<{ caller: string; type: string; data: unknown }> = de
  * calling agent.
  */
 export function callMethods(
+  remote: RemoteCalls,
   offered: ReadonlySet<string>,
   ctx: AgentContext,
   address: string,
@@ -39,8 +47,11 @@ export function callMethods(
   const { call, callAll } = ctx;
   const isRemote = (contract: unknown): boolean => isContract(contract) && !offered.has(contract.type);
   const wrap = ({ type }: Contract, data: unknown): DataOf<typeof RemoteCall> => ({ caller: address, type, data });
-  const accept = (contract: Contract, data: unknown): DataOf<typeof RemoteCall> =>
-    wrap(contract, contract.parse(data, `the request for ${contract.type}`));
+  // Like a default, `holdsBids` is not part of what the handler gave, so a replay may have another value.
+  const accept = (contract: Contract, data: unknown): DataOf<typeof RemoteCall> => ({
+    ...wrap(contract, contract.parse(data, `the request for ${contract.type}`)),
+    ...(remote.holdsBids?.() === true && { holdsBids: true }),
+  });
   const unwrap = ({ type, result }: Contract, value: unknown): never =>
     (result === null ? value : result.parse(value, `the result of ${type}`)) as never;
   return {
@@ -70,12 +81,12 @@ export function callMethods(
   };
 }
 
-/** Defines the system agent `skein-call`. It records in the ledger which shard answered each call. */
+/** Defines the system agent `skein-call`. It records in the ledger which fleet answered each call. */
 export function callAgent(remote: RemoteCalls): Agent {
   // Allow many attempts, because each restart of the fleet during a call uses one.
-  const options = { offers: [RemoteCall], concurrency: 64, timeoutMs: REMOTE_CALL_MS + 60_000, maxAttempts: 100 } as const;
-  return agent(CALL_AGENT, options, async ({ caller, type, data }, ctx) => {
-    const { result, by } = await remote.call(type, data, callerFromContext(ctx, caller));
+  const options = { offers: [RemoteCall], concurrency: 64, timeoutMs: Infinity, maxAttempts: 100 } as const;
+  return agent(CALL_AGENT, options, async ({ caller, type, data, holdsBids = false }, ctx) => {
+    const { result, by } = await remote.call(type, data, { agent: caller, holdsBids, ctx });
     await ctx.step(`call ${type}`, () => ({ by }), { ledger: true });
     return result;
   });

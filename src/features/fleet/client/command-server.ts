@@ -12,6 +12,7 @@ import type { MessageAccess } from '../engine/client/message-access.ts';
 import { pickDeliveryOptions } from '../engine/client/send-options.ts';
 import { decodeValue } from '../engine/storage/values.ts';
 import { askFlow } from '../engine/ask.ts';
+import { bidForCall, type Callee, refuseCall } from '../calls/serve-calls.ts';
 import { listContracts } from '../catalog/contract-list.ts';
 import { REQUEST_ENDED, unlessAborted } from './abort.ts';
 import { flagHandlers } from '../flags/control.ts';
@@ -61,6 +62,7 @@ interface ServedFlow extends Pick<Flow, 'host' | 'status' | 'approvals' | 'send'
 
 export class CommandServer {
   readonly #definition: FleetDefinition;
+  readonly #callee: Callee;
   readonly #directory: string;
   readonly #flow: Promise<ServedFlow>;
   readonly #messages: Promise<AccessServer>;
@@ -76,7 +78,7 @@ export class CommandServer {
   readonly #sending = new Map<string, Promise<Receipt>>();
 
   constructor(
-    definition: FleetDefinition,
+    callee: Callee,
     directory: string,
     flow: Promise<ServedFlow>,
     log: OutputLog,
@@ -87,7 +89,8 @@ export class CommandServer {
     this.#flags = flags;
     this.#mesh = mesh;
     this.#node = node === undefined ? {} : { node };
-    this.#definition = definition;
+    this.#callee = callee;
+    this.#definition = callee.definition;
     this.#directory = directory;
     this.#flow = flow;
     this.#messages = flow.then(({ access }) => new AccessServer(access));
@@ -126,6 +129,7 @@ export class CommandServer {
       status: () => flow.status(),
       approvals: async () => (await flow.approvals()).map(({ id, reason, correlation }) => ({ id, reason, correlation })),
       send: (asked) => this.#send(flow, asked),
+      bid: (asked) => bidForCall(this.#callee, asked),
       result: ({ id }) => flow.result(id, { signal: untilAnswered() }),
       answer: async (asked) =>
         (await import('../mesh/gather/person-answers.ts')).deliverAnswer(this.#definition.agents, flow.access, asked),
@@ -190,6 +194,7 @@ export class CommandServer {
       afterBacklog === true ? flow.sendAfterBacklog(message) : this.#sendNow(flow, message, token);
     const known = this.#sending.get(token);
     if (known !== undefined) return known;
+    if (message.caller !== undefined) refuseCall(this.#callee, message.type, message.data);
     const sending = send();
     const forget = (): void => void this.#sending.delete(token);
     // An erasure may withdraw the send between two repeats of the request. The next repeat must not send it anew.
@@ -203,7 +208,7 @@ export class CommandServer {
   #sendNow(flow: ServedFlow, request: Omit<SendRequest, 'op' | 'token'>, token: string): Promise<Receipt> {
     // The default `traceparent` is empty, so that the message does not join this process's active trace, which is not the
     // client's.
-    const { type, data, key, id, person, user, isUserFixed, traceparent = '', tracestate } = request;
+    const { type, data, key, id, person, user, isUserFixed, caller, cause, traceparent = '', tracestate } = request;
     const { name, inputs, offers, agents } = this.#definition;
     const commands = isUserFixed === true ? [] : findShardSupport(agents).flatMap((shard) => shard.commands);
     const contract = [...inputs, ...offers, ...commands].find((one) => one.type === type);
@@ -223,6 +228,8 @@ export class CommandServer {
       traceparent,
       tracestate,
       person,
+      caller,
+      cause,
       isUserFixed,
       ...(user !== undefined && { user }),
     };

@@ -31,6 +31,7 @@ import type { SignalState } from '../engine/core/handlers/steps.ts';
 import type { FlowStatus } from '../engine/core/index.ts';
 import type { ApprovalRequest, Receipt, RetryOptions } from '../engine/index.ts';
 import type { ListedContract } from '../catalog/contract-list.ts';
+import type { Offer } from '../shards/offers.ts';
 import type { LoggedOutput } from '../subscriptions.ts';
 
 /** A larger request does not fit the socket. It is passed as a file in `REQUEST_FOLDER`. */
@@ -52,6 +53,8 @@ export interface FleetRequests extends TokenRequests, FlagRequests, ScheduleRequ
   /** `AccessRequests` declares the answer to each method. */
   message(request: AccessRequest): unknown;
   send(request: SendRequest): Receipt;
+  /** The fleet's bid for another fleet's call. Without `request`, it only says whether it takes calls of this contract. */
+  bid(request: { id: string; type: string; request?: { readonly data: unknown } }): FleetBid;
   result(request: { id: string }): unknown;
   results(request: {
     ids: readonly string[];
@@ -109,6 +112,13 @@ export interface SendRequest extends SendOptions {
    */
   readonly afterBacklog?: true;
 }
+
+/** The error codes with which a fleet answers another fleet's call without having tried to store it: for good, or for now. */
+export const REFUSED = 'call-refused';
+export const RETIRING = 'retiring';
+
+/** A fleet that is `paused`, as by a halt, may bid later. */
+export type FleetBid = { readonly offer: Offer } | { readonly paused: string } | { readonly declined: string };
 
 /** `pending` means that the request is still running, and the client should repeat it. */
 export type FleetAnswer = { readonly value: unknown } | { readonly pending: true } | { readonly error: WireError };

@@ -82,7 +82,7 @@ export class Asker {
    * the timeout, or as soon as a roster read during this call shows that a target node is not up.
    */
   async ask(target: AskTarget, request: ControlRequest, options: AskOptions = {}): Promise<ControlAnswer> {
-    const { timeoutMs = Math.max(TIMEOUT_MS_MIN, 3 * this.#fleet.leaseMs), signal } = options;
+    const { timeoutMs = Math.max(TIMEOUT_MS_MIN, 3 * this.#fleet.leaseMs), signal, isOnce = false } = options;
     const envelope = JSON.stringify('host' in target ? { host: target.host, request } : { request });
     if (Buffer.byteLength(envelope) > MESSAGE_BYTES_MAX) {
       throw new PayloadTooLargeError(`the request ${request.verb}`, MESSAGE_BYTES_MAX);
@@ -95,7 +95,7 @@ export class Asker {
       if (this.#isClosed) throw new ClosedError(`the connection to the fleet ${this.#fleet.name} is closed`);
       const node = this.#locate(target);
       const isGone = node === null && 'node' in target && this.#roster.askedAt >= started;
-      if (isGone || (failures > 0 && hasTimedOut())) throw this.#unreachable(target, node, failure);
+      if (isGone || (failures > 0 && (isOnce || hasTimedOut()))) throw this.#unreachable(target, node, failure);
       try {
         const text = node === null ? null : await this.#attempt(target, node, envelope, hasTimedOut, signal);
         const answer = JSON.parse(text ?? 'null') as ControlAnswer | null;

@@ -293,7 +293,8 @@ async function startServing(
     schedules,
     memory: () => memory.open(),
   });
-  const server = new CommandServer(definition, directory, served, log, mesh, flags, node.name);
+  const callee = { definition, services: { flags, shards: partitions.shards }, stopping: context.stopping.signal };
+  const server = new CommandServer(callee, directory, served, log, mesh, flags, node.name);
   addPlugin({ close: node.serve({ fleet: (request) => answerClient(node, server, request, isErasing) }) });
 
   // Delete the local log of policy decisions, which may have plaintext from before the fleet was encrypted.

@@ -76,6 +76,8 @@ export interface AskOptions {
   /** Default: three lease periods, and at least 30 seconds. May be `Infinity`. */
   readonly timeoutMs?: number;
   readonly signal?: AbortSignal;
+  /** Gives up instead of repeating the request, so that an answer is known to be the first. */
+  readonly isOnce?: boolean;
 }
 
 /**

@@ -1,12 +1,17 @@
 /** Reaches the other embedded fleets of a state directory, through their command sockets. */
 import { sha256Hex } from '../../../core/kernel/index.ts';
-import type { Peers } from '../calls/peers.ts';
+import { findShardRequest } from '../../../migrations/features/fleet/calls/shard-requests.ts';
+import { FIND_MS } from '../calls/choose-fleet.ts';
+import type { Peers, UnawardedCall } from '../calls/peers.ts';
 import { unlessAborted } from '../client/abort.ts';
 import { exchangeInHome, Slots } from '../client/connection.ts';
 import type { FleetAnswer, FleetRequest } from '../client/wire.ts';
+import { offeringFleets } from './offers-file.ts';
 
 export class DirectoryPeers implements Peers {
   readonly place = 'this state directory';
+  /** A state directory keeps the files of a fleet that will never run again. */
+  readonly patienceMs: number = FIND_MS;
   readonly #home: string;
   readonly #fleet: string;
   /** By fleet. Its socket serves few connections, and all of its clients share them. */
@@ -17,12 +22,19 @@ export class DirectoryPeers implements Peers {
     this.#fleet = fleet;
   }
 
+  holdsBids(): boolean {
+    return true;
+  }
+
   async offering(type: string): Promise<string[]> {
-    const { embeddedOutlines } = await import('../users/stopped.ts');
-    return embeddedOutlines(this.#home)
-      .filter(({ name, agents }) => name !== this.#fleet && agents.some(({ offers }) => offers?.includes(type) === true))
-      .map(({ name }) => name)
-      .toSorted();
+    const listed = offeringFleets(this.#home, this.#fleet, type, false);
+    return listed.length > 0 ? listed : offeringFleets(this.#home, this.#fleet, type, true);
+  }
+
+  /** Ignores `holdsBids`, because the retry of a dead letter makes an earlier call again. */
+  async findUnawarded({ type, idempotencyKey }: UnawardedCall): ReturnType<Peers['findUnawarded']> {
+    const offerers = (): string[] => offeringFleets(this.#home, this.#fleet, type, true);
+    return findShardRequest({ home: this.#home, fleet: this.#fleet, type, idempotencyKey, offerers });
   }
 
   callKey(idempotencyKey: string): string {

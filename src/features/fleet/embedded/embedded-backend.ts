@@ -26,6 +26,7 @@ import { hostFlags } from '../flags/store.ts';
 import { FleetHost } from './fleet-host.ts';
 import { FleetMemory, limitedMemoryOptions } from '../memory/fleet-memory.ts';
 import { DirectoryPeers } from './directory-peers.ts';
+import { publishOffers } from './offers-file.ts';
 import { FleetCalls } from '../partition/fleet-calls.ts';
 import { renderFleetMetrics, fleetReadiness, storeFailures } from '../monitoring/metrics.ts';
 import type { ConnectorMonitor, FleetVitals } from '../monitoring/vitals.ts';
@@ -126,8 +127,9 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
         schedules,
         memory: () => memory.open(),
       }));
-      const server = new CommandServer(definition, directory, served, host.log, mesh, flags);
       const shards = { home, ...localProbe(async (use) => use(await host.client)) };
+      const callee = { definition, services: { flags, shards }, stopping: stopping.signal };
+      const server = new CommandServer(callee, directory, served, host.log, mesh, flags);
       const { options, internals } = definition.compose({
         memory,
         remote: calls.until(stopping.signal),
@@ -162,6 +164,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
         openOptions.onEvent,
       );
       opened = flow;
+      publishOffers(home, definition);
       telemetry.gauges(function* () {
         const bytes = storeSize.peek();
         const free = freeSpace.peek();

@@ -80,7 +80,10 @@ export function resolveFlagValue(flag: FeatureFlag, setting: FlagSetting | undef
 }
 
 /** The default key for a rollout, as JSON text: the message's ordering key, or else its correlation id. */
-export function defaultRolloutKey({ message }: Pick<AgentContext, 'message'>, { inputs }: FlowAgent): string {
+export function defaultRolloutKey(
+  { message }: { readonly message: Pick<AgentContext['message'], 'type' | 'data' | 'correlation'> },
+  { inputs }: FlowAgent,
+): string {
   const contract = inputs.find(({ type }) => type === message.type);
   return (contract && readOrderingKey(contract, message.data)) ?? JSON.stringify(message.correlation);
 }

@@ -1,19 +1,23 @@
 /** Reaches the other fleets of a cluster's database, through any of their nodes. */
 import { SkeinError } from '../../../core/kernel/index.ts';
-import type { Peers } from '../calls/peers.ts';
+import { awardToFirstOfferer } from '../../../migrations/features/fleet/calls/first-offerer.ts';
+import type { Award, Peers, UnawardedCall } from '../calls/peers.ts';
 import type { FleetAnswer, FleetRequest } from '../client/wire.ts';
 import type { ClusterLink } from '../cluster/types.ts';
 
 export class ClusterPeers implements Peers {
   readonly place = 'this database';
+  readonly patienceMs: number = Infinity;
   readonly offering: Peers['offering'];
+  readonly holdsBids: Peers['holdsBids'];
   readonly #connect: (fleet: string) => Promise<ClusterLink>;
   readonly #links = new Map<string, Promise<ClusterLink>>();
   /** By fleet: the node that answered last. */
   readonly #nodes = new Map<string, string>();
 
-  constructor(offering: Peers['offering'], connect: (fleet: string) => Promise<ClusterLink>) {
+  constructor({ offering, holdsBids }: Pick<Peers, 'offering' | 'holdsBids'>, connect: (fleet: string) => Promise<ClusterLink>) {
     this.offering = offering;
+    this.holdsBids = holdsBids;
     this.#connect = connect;
   }
 
@@ -21,10 +25,17 @@ export class ClusterPeers implements Peers {
     return idempotencyKey;
   }
 
+  async findUnawarded({ type, idempotencyKey, holdsBids }: UnawardedCall, signal: AbortSignal): Promise<Award | null> {
+    return holdsBids ? null : awardToFirstOfferer(this, type, idempotencyKey, signal);
+  }
+
   async exchange(fleet: string, request: FleetRequest, signal: AbortSignal): Promise<FleetAnswer | null> {
-    const answer = await this.#ask(fleet, request, signal);
-    if (answer === null || 'error' in answer) this.#nodes.delete(fleet);
-    return answer;
+    let answer: FleetAnswer | null = null;
+    try {
+      return (answer = await this.#ask(fleet, request, signal));
+    } finally {
+      if (answer === null || 'error' in answer) this.#nodes.delete(fleet);
+    }
   }
 
   async close(): Promise<void> {
@@ -38,7 +49,7 @@ export class ClusterPeers implements Peers {
       const node = this.#nodes.get(fleet) ?? up[Math.floor(Math.random() * up.length)]?.name;
       if (node === undefined) return null;
       this.#nodes.set(fleet, node);
-      const answer = await link.ask({ node }, { verb: 'fleet', request }, { signal });
+      const answer = await link.ask({ node }, { verb: 'fleet', request }, { signal, isOnce: true });
       return answer.ok ? (answer as unknown as FleetAnswer) : null;
     } catch (error) {
       if (error instanceof SkeinError && error.retryable) return null;

@@ -15,6 +15,8 @@ import { Metrics } from '../../../runtime/embedded/index.ts';
 import type { PartitionOptions, RateLimit } from '../engine/core/index.ts';
 import type { Flow } from '../engine/index.ts';
 import type { HostInternals } from '../engine/open.ts';
+import { FORMAT } from '../cluster/format.ts';
+import { isLive } from '../cluster/roster.ts';
 import { recordPath } from '../cluster/node-record.ts';
 import type { ClusterLink, ClusterNode, HeldHost, HostLease, LeasedHost } from '../cluster/types.ts';
 import type { PositionChange } from '../core/index.ts';
@@ -89,6 +91,7 @@ export interface Partitions {
   readonly local: Pick<Flow, 'host' | 'status'>;
   readonly log: OutputLog;
   readonly flags: FlagStore;
+  readonly shards: ShardProbe;
   readonly schedules: ScheduleStore;
   readonly savePositions: (change: PositionChange) => Promise<unknown>;
   /** The partitions, as targets for tasks on one end user's data, such as erasure. */
@@ -125,7 +128,8 @@ export async function startPartitions(
     patienceMs: Math.max(PATIENCE_MS_MIN, 3 * leaseMs),
     onNotice: (detail) => node.report('warn', detail),
   });
-  const peers = new ClusterPeers((type) => tables.findOfferers(type), services.connect);
+  const holdsBids = (): boolean => !node.view.nodes.some((one) => isLive(one) && one.format < FORMAT);
+  const peers = new ClusterPeers({ offering: (type) => tables.findOfferers(type), holdsBids }, services.connect);
   const calls = new FleetCalls(peers);
   const flags = clusterFlags(node, link);
   // `alignCanaries` keeps a canary's share and verdict the same in all partitions.
@@ -280,6 +284,7 @@ export async function startPartitions(
     local: { host, status },
     log: router.log,
     flags,
+    shards,
     schedules: {
       calls: Promise.resolve(router.calls),
       async list(query) {
@@ -300,7 +305,7 @@ export async function startPartitions(
       (await Promise.all(Array.from(openPartitions, ({ server }) => server.collectForErasure(user)))).flat(),
     otherFleets: {
       offering: async (type) => ({ fleets: await tables.findOfferers(type), shards: [] }),
-      ask: (name, task) => askRemoteFleet((request) => calls.requestBriefly(name, request), task),
+      ask: (name, task) => askRemoteFleet((request) => calls.requests.requestBriefly(name, request), task),
     },
     close() {
       link.close();

@@ -11,8 +11,8 @@ import { errorMessage } from '../../../core/kernel/index.ts';
 import type { FlagValue } from '../engine/definition/flag.ts';
 import { type FlowMessage, readLabel } from '../engine/core/index.ts';
 import type { Entity, EntitySnapshot } from './entity-types.ts';
-import { rankBids } from './rank-bids.ts';
-import type { Conditions } from './survey.ts';
+import { type Offer, rankOffers } from './offers.ts';
+import type { Condition, Conditions } from './survey.ts';
 import type { ShardAgent } from './types.ts';
 
 /** The request that is up for bids. */
@@ -43,41 +43,59 @@ export interface BiddingRound {
 export const entityKey = ({ plan }: Entity, field: string): string => `${plan.name} ${field}`;
 
 export function collectBids(shards: readonly ShardAgent[], request: BidRequest, conditions: Conditions): BiddingRound {
+  const { offers, paused, declined } = collectOffers(shards, request, conditions);
+  return { bids: offers.map(({ address, usd }) => ({ shard: address, usd })), paused, declined };
+}
+
+/** Like `collectBids`, with all that ranks each bid. */
+export function collectOffers(
+  shards: readonly ShardAgent[],
+  request: BidRequest,
+  conditions: Conditions,
+): Omit<BiddingRound, 'bids'> & { readonly offers: readonly (Offer & { readonly address: string })[] } {
   const { id, data } = request.message;
   const paused: Record<string, string> = {};
   const declined: Record<string, string> = {};
   const offers = shards.flatMap((shard) => {
     const { name, concurrency } = shard.plan;
     const { kind, scope } = shard.terms;
-    const { open = 0, failureRate = 0, isBreakerOpen = false, isRetired = false, pause = null } = conditions.get(name) ?? {};
+    const { isRetired = false, pause = null } = conditions.get(name) ?? {};
     const usd = isRetired && name !== request.handedOffBy ? 'it has retired' : evaluateBid(shard, request);
     if (typeof usd === 'string') {
       declined[name] = usd;
     } else if (pause !== null) {
       paused[name] = pause;
     } else {
-      // The shard is full once its queued and running messages (`open`) reach its concurrency.
-      const tier = open >= concurrency || isBreakerOpen ? 2 : Number(kind === 'replica');
       const labels = kind === 'swat' ? { ...scope, incident: readLabel(data, 'incident')! } : scope;
-      // Tier 0 is available, 1 is a standby, and 2 is full or failing. Among full shards the price is ignored, so the shortest
-      // queue wins.
-      return { address: name, scope: labels, usd, tier, price: tier === 2 ? 0 : usd, load: open / concurrency + failureRate };
+      return {
+        address: name,
+        ...makeOffer({ usd, scope: labels, concurrency, isStandby: kind === 'replica' }, conditions.get(name)),
+      };
     }
     return [];
   });
-  // `rankBids` sorts by matching labels and then by a single number, `cost`. To fold tier, price and load into that number, count
-  // the offers that are better than this one.
-  const bids = offers.map((offer) => ({
-    ...offer,
-    cost: offers.filter(({ tier, price, load }) => (tier - offer.tier || price - offer.price || load - offer.load) < 0).length,
-  }));
   const labels = ['incident', ...shards.flatMap(({ terms }) => Object.keys(terms.scope))];
-  const requestLabels = labels.flatMap((name) =>
-    readLabel(data, name) === undefined ? [] : [[name, readLabel(data, name)!] as const],
-  );
-  const peers = bids.filter(({ address }) => address !== request.handedOffBy);
-  const ranked = rankBids(id, peers.length > 0 ? peers : bids, Object.fromEntries(requestLabels));
-  return { bids: ranked.map(({ address, usd }) => ({ shard: address, usd })), paused, declined };
+  const peers = offers.filter(({ address }) => address !== request.handedOffBy);
+  return { offers: rankOffers(id, data, peers.length > 0 ? peers : offers, labels), paused, declined };
+}
+
+/** A bidder is full once its queued and running messages reach its concurrency. */
+export function makeOffer(
+  {
+    usd,
+    scope,
+    concurrency,
+    isStandby,
+  }: Pick<Offer, 'usd' | 'scope'> & { readonly concurrency: number; readonly isStandby: boolean },
+  condition: Condition | undefined,
+): Offer {
+  const { open = 0, failureRate = 0, isBreakerOpen = false } = condition ?? {};
+  return {
+    usd,
+    scope,
+    tier: open >= concurrency || isBreakerOpen ? 2 : Number(isStandby),
+    load: open / concurrency + failureRate,
+  };
 }
 
 /** Returns a shard's bid in US dollars, or a string with the reason why it declines. */

@@ -15,7 +15,7 @@ import { collectBids, type BiddingRound, type BidRequest, entityKey } from './bi
 import type { EntitySnapshot } from './entity-types.ts';
 import { INCIDENT_AGENT } from './incidents.ts';
 import { shardRegions } from './regions.ts';
-import { type RecentAwards, recentAwards, surveyShards, withAwards } from './survey.ts';
+import { type Conditions, type RecentAwards, recentAwards, surveyShards, withAwards } from './survey.ts';
 import type { ShardAgent } from './types.ts';
 
 const PAUSE_MS = 250;
@@ -89,18 +89,36 @@ async function negotiate(bidders: Bidders, market: Market, ctx: BrokerContext): 
   }
 }
 
+/** Collects the bids, and throws if every shard declines. */
+async function holdRound(
+  { shards, handedOffBy }: Bidders,
+  market: Market,
+  { message, now }: BrokerContext,
+): Promise<BiddingRound> {
+  const { awards } = market;
+  const { request, conditions } = await readBidRequest(shards, market, { message, now });
+  const round = collectBids(shards, { ...request, handedOffBy }, withAwards(conditions, awards, now));
+  if (round.bids.length > 0) awards.set(message.id, { shard: round.bids[0]!.shard, at: now });
+  if (round.bids.length + Object.keys(round.paused).length > 0) return round;
+  const reasons = Object.entries(round.declined).map(([name, reason]) => `${name}: ${reason}`);
+  throw new NonRetryableError(`no shard takes the request (${reasons.join('; ')})`);
+}
+
 /**
- * Collects the bids, and throws if every shard declines. It first reads what the bids depend on:
+ * Reads what the bids depend on:
  * - `conditions`: each shard's load and health.
  * - `isIncidentOpen`: whether the request names an unresolved incident. Shards of the kind `swat` bid only then.
  * - `goals`: the values of the feature flags that the bids read.
  * - `entities`: the shared state that the bids read.
  */
-async function holdRound(
-  { shards, handedOffBy }: Bidders,
-  { fleet, plans, services, awards }: Market,
-  { message, now }: BrokerContext,
-): Promise<BiddingRound> {
+export async function readBidRequest(
+  shards: readonly ShardAgent[],
+  { fleet, plans, services }: Pick<Market, 'fleet' | 'plans'> & { readonly services: Pick<FleetServices, 'flags' | 'shards'> },
+  {
+    message,
+    now,
+  }: { readonly message: Pick<BrokerContext['message'], 'id' | 'type' | 'data' | 'correlation'>; readonly now: number },
+): Promise<{ readonly request: BidRequest; readonly conditions: Conditions }> {
   const probe = services.shards;
   const incident = shards.some(({ terms }) => terms.kind === 'swat') ? readLabel(message.data, 'incident') : undefined;
   const incidentPlan = plans.find(({ name }) => name === INCIDENT_AGENT);
@@ -118,12 +136,7 @@ async function holdRound(
       resolveFlagValue(flag, settings?.get(flag.name), defaultRolloutKey({ message }, shards[0]!.plan)),
     ]),
   );
-  const request = { message, goals, isIncidentOpen: incidentState !== null, entities, handedOffBy };
-  const round = collectBids(shards, request, withAwards(conditions, awards, now));
-  if (round.bids.length > 0) awards.set(message.id, { shard: round.bids[0]!.shard, at: now });
-  if (round.bids.length + Object.keys(round.paused).length > 0) return round;
-  const reasons = Object.entries(round.declined).map(([name, reason]) => `${name}: ${reason}`);
-  throw new NonRetryableError(`no shard takes the request (${reasons.join('; ')})`);
+  return { request: { message, goals, isIncidentOpen: incidentState !== null, entities }, conditions };
 }
 
 async function readEntities(

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { withAncestors } from '../../../core/protocol/index.ts';
 import { HaltRegister } from '../../../runtime/embedded/index.ts';
 import type { FlowAgent } from '../engine/core/index.ts';
+import { fleetHaltScopes } from '../names.ts';
 import { mergeStatus } from '../partition/status.ts';
 import type { ShardProbe } from '../types.ts';
 
@@ -80,7 +81,9 @@ async function readConditions(fleet: string, shards: readonly FlowAgent[], probe
         breaker,
         retired,
       } = agents.find((one) => one.name === name) ?? {};
-      const halt = halts?.inForce(withAncestors([`agent/${name}`, `agent/${fleet}:${name}`, ...scopes]))[0];
+      const halt = halts?.inForce(
+        withAncestors([`agent/${name}`, `agent/${fleet}:${name}`, ...scopes, ...fleetHaltScopes(fleet)]),
+      )[0];
       let pause = halt === undefined ? null : `${halt.order.scope} is ${halt.level}`;
       if (budget?.exhausted === true) pause ??= 'its budget is exhausted';
       // `placed` lists the partitions of a shard that is restricted to certain nodes. A null status means that the partition did

@@ -246,8 +246,15 @@ function buildVocabulary(
   return {
     messages: [...contracts].map(([type, contract]) => {
       const senders = principalsWith('outputs', type);
-      return { contract, senders: senders.length > 0 ? senders : [names.outside], receivers: principalsWith('inputs', type) };
+      const isOffered = offered.some((one) => one.type === type);
+      return {
+        contract,
+        senders: senders.length > 0 ? senders : [names.outside],
+        receivers: principalsWith('inputs', type),
+        isOffered,
+      };
     }),
+    isForeignAgent: (name) => /^agent:[a-z\d-]+\/./.test(name) && !name.startsWith(`agent:${names.fleet}/`),
     trust: new Map([[names.outside, 1], ...all.map(({ name, profile }) => [names.agent(name), profile?.trust ?? 1] as const)]),
     handlers: agents.map(({ name, who, inputs }) => ({ activity: `flow.${name}`, agent: who, inputs })),
   };

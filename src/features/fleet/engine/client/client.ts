@@ -113,8 +113,16 @@ export function acceptInput(
   const idempotencyKey = boundedKey(
     key ?? (field === undefined ? (idempotencyKeyForName(name) ?? id) : `${type}/${JSON.stringify(field)}`),
   );
-  const workId = typeof keyOrOptions === 'object' ? keyOrOptions.workId : undefined;
-  const plain = { type, value, id, idempotencyKey, ...trace, ...(workId !== undefined && { workId }) };
+  const { workId, cause }: SendOptions = typeof keyOrOptions === 'object' ? keyOrOptions : {};
+  const plain = {
+    type,
+    value,
+    id,
+    idempotencyKey,
+    ...trace,
+    ...(workId !== undefined && { workId }),
+    ...(cause !== undefined && { causation: cause as Id }),
+  };
   const input = options === undefined ? plain : { ...plain, options, id: name === undefined ? id : deriveMessageId(name) };
   return [
     contract,
@@ -216,9 +224,8 @@ export class FlowClient {
     this.userBlobs = this.#sender.userBlobs;
   }
 
-  /** Sends an input. `causation` is the id of the message in another host that requested it. */
-  send(contract: Contract, data: unknown, keyOrOptions?: string | SendOptions, causation: Id | null = null): Promise<Receipt> {
-    return this.guard(() => this.#send(contract, data, keyOrOptions, this.#port.newId(), causation));
+  send(contract: Contract, data: unknown, keyOrOptions?: string | SendOptions): Promise<Receipt> {
+    return this.guard(() => this.#send(contract, data, keyOrOptions, this.#port.newId()));
   }
 
   call(contract: Contract, data: unknown, keyOrOptions?: string | SendOptions): Promise<unknown> {
@@ -226,7 +233,7 @@ export class FlowClient {
       const id = this.#port.newId();
       const { last, stop } = this.#results.watch(id);
       try {
-        const { id: firstId } = await this.#send(contract, data, keyOrOptions, id, null);
+        const { id: firstId } = await this.#send(contract, data, keyOrOptions, id);
         const record = firstId === id ? await last : null;
         return await (record === null ? this.result(firstId) : this.#results.load(id, record));
       } finally {
@@ -493,16 +500,10 @@ export class FlowClient {
     if (refused !== undefined) throw new SkeinError('not-found', refused);
   }
 
-  async #send(
-    given: Contract,
-    data: unknown,
-    keyOrOptions: string | SendOptions | undefined,
-    id: Id,
-    causation: Id | null,
-  ): Promise<Receipt> {
+  async #send(given: Contract, data: unknown, keyOrOptions: string | SendOptions | undefined, id: Id): Promise<Receipt> {
     this.#sender.throwIfStopping();
     const [contract, input] = acceptInput(this.#inputs, given, data, keyOrOptions, id, this.#port.traceSource !== undefined);
-    const receipt = await this.#sender.submit(contract, input, causation);
+    const receipt = await this.#sender.submit(contract, input, input.causation ?? null);
     return refuseConflict(contract.type, receipt, keyOrOptions);
   }
 

@@ -88,6 +88,10 @@ export interface SendOptions extends DeliveryOptions {
   readonly user?: string;
   /** @internal Refuses data that names another user than `user`. */
   readonly isUserFixed?: true | undefined;
+  /** @internal For a call from another fleet: the calling agent, as `agent:<fleet>/<agent>`. It becomes the message's `source`. */
+  readonly caller?: string | undefined;
+  /** @internal For such a call: the id of that fleet's input, by which `skein explain` connects the two. */
+  readonly cause?: string | undefined;
   /** @internal The record of a source that the message is made from. */
   readonly origin?: Origin;
   /** @internal The work id of that record. */
@@ -139,6 +143,8 @@ const RULES = {
   person: is.string,
   user: is.text,
   isUserFixed: is.boolean,
+  caller: is.matching(/^agent:[a-z\d-]+\/[\w.-]+$/, 'the address of an agent'),
+  cause: is.matching(/^[\da-f]{32}$/, 'the id of a message'),
   origin: is.rule(
     'the position of a record',
     (value) =>
@@ -217,7 +223,7 @@ export function deriveMessageId(name: string, partition = 0, user?: string): Id 
 }
 
 function inputOptions(owner: string, given: SendOptions): InputOptions | undefined {
-  const { id, attributes, delayMs, at, priority, ttl, expiresAt, user, origin } = given;
+  const { id, attributes, delayMs, at, priority, ttl, expiresAt, user, origin, caller } = given;
   if (delayMs !== undefined && at !== undefined) throw new InvalidOptionError(`${owner}: pass either "delayMs" or "at"`);
   const fields = Object.entries({
     name: id,
@@ -230,6 +236,7 @@ function inputOptions(owner: string, given: SendOptions): InputOptions | undefin
     expiresAt,
     user,
     origin,
+    caller,
   } satisfies Record<Exclude<keyof DeliveryOptions, keyof MessageMetadata>, unknown> & Record<string, unknown>).filter(
     ([, value]) => value !== undefined,
   );

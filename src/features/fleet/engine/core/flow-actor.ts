@@ -581,7 +581,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     const from = envelope.source === `${address}/${FLOW_ACTOR}` && work.lines.has(subject) ? subject : undefined;
     const [, retriedAgent] = envelope.audience.split(`/${FLOW_ACTOR}/`);
     const sender = options?.from ?? (retriedAgent === undefined ? from : undefined);
-    const source = sender === undefined ? envelope.source : work.agentAddress(sender);
+    const source = sender === undefined ? (options?.caller ?? envelope.source) : work.agentAddress(sender);
     const inherited = {
       ...unpackTrace(envelope.traceparent),
       ...(isFromFlowActor ? userFromSession(envelope) : pickUser(options ?? {})),

@@ -26,6 +26,8 @@ export interface InputOptions extends MessageMetadata {
   readonly mayBeDuplicate?: true;
   /** The end user, unless the data names one: that of `forUser`, or of the message in another fleet that has called this one. */
   readonly user?: string;
+  /** For a call from another fleet: the calling agent, as `agent:<fleet>/<agent>`. */
+  readonly caller?: string;
   /** For a request of `ctx.gather`: the agent that asks (`from`), and the only agent that receives it (`to`). */
   readonly from?: string;
   readonly to?: string;

@@ -42,6 +42,8 @@ export interface RunServices {
   readonly beginShield: BeginShield;
   /** The accounts of the message's callers. */
   readonly payers: readonly string[] | undefined;
+  /** The message's priority, for the agent that passes it on to another fleet. */
+  readonly priority: number | undefined;
   /** Set for a metered agent. */
   readonly meter: Meter | undefined;
   /** Set for a chat that runs in a host. `flush` stores what the run has written. */

@@ -234,6 +234,7 @@ class HandlerRun implements SuspendedRun {
       execution: this.#execution,
       beginShield: shields(this.#execution, this.#publisher, this.#operations.steps),
       payers: this.#payload.payers,
+      priority: this.#payload.priority,
       hasOpenWork: flow?.hasOpenWork,
       meter: this.#plan.isMetered === true ? this.#meter() : undefined,
       threads:

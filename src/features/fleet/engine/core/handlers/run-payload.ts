@@ -21,7 +21,7 @@ export interface FlowMessage extends TraceContext {
   /** The type of its contract. */
   readonly type: string;
   readonly data: Json;
-  /** The address of its sender. */
+  /** The address of its sender. For a call from another fleet, it is `agent:<fleet>/<agent>`. */
   readonly source: string;
   /** When it was sent, in milliseconds since the epoch. */
   readonly time: Millis;
@@ -79,6 +79,8 @@ export interface AgentPayload extends UnhashedPayload {
   readonly attributes?: Attributes;
   /** See `ItemRecord.callSalt`. */
   readonly callSalt?: string;
+  /** For `skein-call`, which passes it on: the message's priority, unless it is 0. */
+  readonly priority?: number;
   /** See `ItemRecord.payers`. */
   readonly payers?: readonly string[];
   /** The number of `spend` calls outside steps that earlier runs of this attempt have reported. */

@@ -28,7 +28,7 @@ import { endLease } from '../leases.ts';
 import { poolGroup } from '../limits/key-limits.ts';
 import { reportLateWork } from '../reports/leftovers.ts';
 import type { AgentQueue } from '../limits/agent-queue.ts';
-import { isSystemAgent, MESH_AGENT, WHOLE } from '../plan.ts';
+import { CALL_AGENT, isSystemAgent, MESH_AGENT, WHOLE } from '../plan.ts';
 import { RATE_TABLE } from '../limits/rate.ts';
 import {
   type AgentPayload,
@@ -224,6 +224,7 @@ export class HandlerRuns {
     if (record.callSalt !== undefined) payload.callSalt = record.callSalt;
     if (record.compensating === true) payload.compensating = true;
     if (record.view?.attributes !== undefined) payload.attributes = record.view.attributes;
+    if (name === CALL_AGENT && record.priority !== undefined) payload.priority = record.priority;
     if (record.payers !== undefined) payload.payers = record.payers;
     if (record.spends !== undefined) payload.spends = record.spends;
     if (record.unreported !== undefined) payload.unreported = record.unreported;
