@@ -50,9 +50,6 @@ export async function eraseInCalledFleets(
     });
     if (offerers === null) continue;
     const { fleets, shards } = offerers;
-    for (const shard of shards) {
-      unreached.push(`their messages called ${type}, of which the standalone shard ${shard} may keep a copy: prune its history`);
-    }
     if (fleets.length + shards.length === 0) {
       unreached.push(
         `their messages called another fleet or shard for ${type}, which no fleet here offers: erase the user there`,

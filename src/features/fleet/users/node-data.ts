@@ -17,7 +17,6 @@ import type { Amendment } from '../../memory/index.ts';
 import { beginErasure, endErasure } from './erasure-fence.ts';
 import { noteErasures } from './erasure-file.ts';
 import { mentionTest } from './ownership.ts';
-import type { ShardPlace } from './shard-copies.ts';
 import type { ChatNote, NodeTask, Subject, NodeTasks, NodeAmended, NodeErased } from './types.ts';
 import { removeLeftovers } from './leftovers.ts';
 
@@ -33,7 +32,9 @@ export interface UserMemory {
   discardPending(user: string): Promise<void>;
 }
 
-export interface NodeData extends ShardPlace {
+export interface NodeData {
+  readonly home: string;
+  readonly fleet: string;
   readonly directory: string;
   readonly memories: readonly UserMemory[];
   /** A cluster's own database, which often has the application's tables too. */
@@ -99,7 +100,7 @@ export function eraseChatDecisions({ home, directory }: Pick<NodeData, 'home' | 
 async function erase(node: NodeData, subject: Subject): Promise<NodeErased> {
   const { home, memories } = node;
   new PolicyFiles(home).removeDecisions(decisionTest(subject));
-  const { eraseShardCalls } = await import('./shard-copies.ts');
+  const { eraseShardCopies } = await import('../../../migrations/features/fleet/shards/shard-copies.ts');
   const erasures = await Promise.all(
     memories.map(async (one) => {
       await one.discardPending(subject.user);
@@ -129,7 +130,7 @@ async function erase(node: NodeData, subject: Subject): Promise<NodeErased> {
         ),
         ...sameText.map((id) => `the common memory ${id} repeats one of theirs: skein memory forget ${id}`),
       ])
-      .concat(removeLeftovers(home), await eraseShardCalls(node, subject.user), transactions.failures),
+      .concat(removeLeftovers(home), await eraseShardCopies(home, node.fleet, subject.user), transactions.failures),
   };
 }
 

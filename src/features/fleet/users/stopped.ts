@@ -6,7 +6,6 @@ import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { DEAD_INDEX_TABLE, DEAD_TABLE, HOST_ACTOR } from '../../../core/contracts/host.ts';
-import { fleet as shards } from '../../../core/contracts/index.ts';
 import { canonicalJson, type Id, SkeinError, type AnswerTo } from '../../../core/kernel/index.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
 import { hostAddress } from '../../../platform/host-address.ts';
@@ -19,7 +18,7 @@ import { COLD_KEY_TABLE, type ErasureRequest, FLOW_ACTOR, PARTS_MAX, STATE_TABLE
 import { erasureNotice } from '../engine/core/entities.ts';
 import { encodeMessageRecord, ITEM_TABLE, PAYLOAD_TABLE } from '../engine/core/items.ts';
 import { stateKey } from '../engine/core/state.ts';
-import { capabilityOf } from '../../shards/index.ts';
+import { findShardsOffering } from '../../../migrations/features/fleet/shards/shard-stores.ts';
 import { fileBacklog } from '../backlog/file.ts';
 import { connectInHome } from '../client/connection.ts';
 import type { StoredOutline } from '../inspect/source.ts';
@@ -93,18 +92,13 @@ export function embeddedOutlines(home: string): StoredOutline[] {
   return readInEachStore<StoredOutline>(home, FLOW_ACTOR, 'outline', FLOW_ACTOR).filter(({ isFleet }) => isFleet === true);
 }
 
-/** The embedded fleets, besides `except`, and the standalone shards that offer a contract. */
+/** The embedded fleets, besides `except`, that offer a contract, and the stored shards that did. */
 export function findOfferers(home: string, except: string, type: string): Offerers {
   const all = embeddedOutlines(home);
   const offering = all.filter(({ agents }) => agents.some(({ offers }) => offers?.includes(type) === true));
   return {
     fleets: offering.map(({ name }) => name).filter((name) => name !== except),
-    shards: readInEachStore<shards.ShardRecord>(home, shards.FLEET_ACTOR, shards.SHARD_TABLE, 'self')
-      .filter(
-        ({ name, capabilities }) =>
-          capabilities.includes(capabilityOf({ type })) && !all.some((one) => shardName(one.name) === name),
-      )
-      .map(({ name }) => name),
+    shards: findShardsOffering(home, type).filter((name) => !all.some((one) => shardName(one.name) === name)),
   };
 }
 

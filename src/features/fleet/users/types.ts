@@ -177,7 +177,7 @@ export interface FleetTasks {
 
 export type FleetTask<Name extends keyof FleetTasks = keyof FleetTasks> = QuestionOf<FleetTasks, Name, 'do'>;
 
-/** The names of the fleets and the standalone shards that offer a contract. */
+/** The names of the fleets that offer a contract, and of the stored shards that did, which an erasure reaches by itself. */
 export type Offerers = Readonly<Record<'fleets' | 'shards', readonly string[]>>;
 
 /** The other fleets of the state directory or the database. */

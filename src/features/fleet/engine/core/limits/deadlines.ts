@@ -1,6 +1,7 @@
 /** Makes a dead letter of a message whose `ttl` has passed before its handler started. */
 import type { Millis } from '../../../../../core/kernel/index.ts';
 import type { Context } from '../../../../../core/ports/index.ts';
+import { migrationNote } from '../../../../../migrations/features/fleet/engine/core/migrated-inputs.ts';
 import type { InputOptions } from '../input-options.ts';
 import type { Item } from '../items.ts';
 import type { Lifecycle } from '../lifecycle.ts';
@@ -48,7 +49,7 @@ export class Deadlines {
 
     const detail = `its ttl ended at ${new Date(expiresAt).toISOString()}, before ${record.agent} had started it`;
     work.withdraw(item, context.now, out);
-    work.recovery.failPermanently(item, { reason: 'expired', detail }, context, out);
+    work.recovery.failPermanently(item, { reason: 'expired', detail: migrationNote(record) ?? detail }, context, out);
     return true;
   }
 }
