@@ -12,6 +12,7 @@ it("the demo begins with a fleet's KPIs, and ends by naming its report", () => {
   expect(stdout).toMatch(/^fleet mesh: 5 operations in 24 h\n.*operations that reached quorum/);
   expect(stdout).toMatch(/D gpu +20, median impedance/);
   expect(stdout).toMatch(/went to gpu-\d+/);
-  expect(stdout).toContain('open: edge-7');
+  expect(stdout).toContain('0 open conflicts, and 1 reported');
+  expect(stdout).toContain('the conflict of edge-7 (DATA_CONTRADICTION) was resolved by provenance-trace');
   expect(readFileSync(/Open the report: (.+)\n$/.exec(stdout)[1], 'utf8')).toContain('commits were within 50 ms of T');
 });

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { agent, defineContract, Delegate, fleet, Type } from 'skein/fleet';
+import { agent, defineContract, Delegate, fleet, Resolve, Type } from 'skein/fleet';
 import { joinMesh } from 'skein/mesh';
 
 /** The share of the members in each class, and the time that they need. */
@@ -39,10 +39,11 @@ async function skein(...args: string[]): Promise<string[]> {
 }
 
 console.error(
-  `Joining ${size.toLocaleString('en')} members to a fleet, and committing ${ROUNDS} updates. One member has a conflict.`,
+  `Joining ${size.toLocaleString('en')} members to a fleet, and committing ${ROUNDS} updates. One member has a conflict, and resolves it.`,
 );
 const desk = agent('desk', { offers: [defineContract('ping', Type.Null())] }, () => null);
 const app = await fleet({ name: 'mesh', agents: [desk] }).open({ home, onEvent() {} });
+const diverged = new Set(['edge-7']);
 const connections = [];
 for (const { name, share, ms } of CLASSES) {
   const members = Array.from({ length: Math.round(share * size) }, (_, i) => `${name}-${i + 1}`);
@@ -50,12 +51,15 @@ for (const { name, share, ms } of CLASSES) {
     home,
     members,
     labels: { class: name },
-    actions: [Update],
-    async prepare({ version }, ctx) {
-      if (version === ROUNDS && ctx.member === 'edge-7') ctx.conflict('it already has a newer version');
+    actions: [Update, Resolve],
+    async prepare(payload, ctx) {
+      const isLastUpdate = 'version' in payload && payload.version === ROUNDS;
+      if (isLastUpdate && diverged.has(ctx.member)) ctx.conflict('it has a version that nobody released');
       await sleep(ms);
     },
-    commit() {},
+    commit(_payload, _prepared, ctx) {
+      if (ctx.type === Resolve.type) diverged.delete(ctx.member);
+    },
     offers: [Delegate],
     answer: () => sleep(ms, 'done'),
   });
@@ -91,7 +95,8 @@ for (const [i, until] of [...BINS_MS, Infinity].entries()) {
   console.log(`  ${range.padEnd(14)}${String(count).padStart(6)} ${'█'.repeat(Math.ceil((40 * count) / lateMs.length) || 0)}`);
 }
 
-console.log(`\n${(await skein('conflicts', '--open')).join('\n')}`);
+while ((await app.mesh.status()).conflicts.some(({ escalatedAt }) => escalatedAt === undefined)) await sleep(200);
+console.log(`\n${(await skein('conflicts')).join('\n')}`);
 await skein('report', page);
 await Promise.all(connections.map((joined) => joined.leave()));
 await app.close();

@@ -28,6 +28,12 @@ export {
   type OperatorTask,
   type OperatorText,
 } from '../features/fleet/engine/definition/member-rules.ts';
+export {
+  type EscalatedConflict,
+  Escalation,
+  type ReportedConflict,
+  Resolve,
+} from '../features/fleet/engine/definition/conflict-contracts.ts';
 export { person, type PersonOptions } from '../features/fleet/mesh/gather/person.ts';
 export type { MemberToken, MemberTokenOptions, UserToken } from '../features/fleet/users/token-types.ts';
 export type { ClusterEvent, ClusterOptions, Labels } from '../features/fleet/cluster/options.ts';

@@ -28,6 +28,12 @@ export {
   type OperatorTask,
   type OperatorText,
 } from '../features/fleet/engine/definition/member-rules.ts';
+export {
+  type EscalatedConflict,
+  Escalation,
+  type ReportedConflict,
+  Resolve,
+} from '../features/fleet/engine/definition/conflict-contracts.ts';
 export type {
   AnswerGroup,
   MemberFailure,

@@ -15,7 +15,7 @@ export interface GatherOptions<R = unknown> {
   readonly quorum?: GatherAmount;
   /**
    * Requires the answers of the quorum to agree. Two answers agree if this function returns equal JSON for both. An answer for
-   * which it returns undefined agrees with no other.
+   * which it returns undefined agrees with no other. A joined member that keeps contradicting all its peers is quarantined.
    */
   readonly agreeOn?: (answer: R) => unknown;
   /** How long to wait for the quorum, in milliseconds. Default: 60,000, or an hour if a person is invited. */
@@ -133,6 +133,8 @@ export interface GatherRequest {
   readonly personTimeoutMs?: number;
   /** `Contract.resultHash` of the contract with which the caller validates the answers. */
   readonly resultHash?: string;
+  /** Whether the caller compares the answers, and calls `onCompared`. */
+  readonly isCompared?: boolean;
   /** Who asked, for the ledger. */
   readonly from?: string;
   /** The end user for whom the fleet's agents answer, as in `ctx.message.user`. */
@@ -173,6 +175,11 @@ export interface GatherTarget {
   call(signal: AbortSignal): Promise<unknown>;
   /** @internal Called, before the gather ends, if an answer violates the contract's schema. */
   readonly onInvalid?: (() => void) | undefined;
+  /**
+   * @internal Called before the gather ends: with null if another member gave the same answer, or with a hash of the answer of its
+   * peers if it alone contradicted them.
+   */
+  readonly onCompared?: ((peersSaid: string | null) => void) | undefined;
 }
 
 /** The members that can be called, and the names of the enrolled ones that cannot. */

@@ -109,6 +109,19 @@ describe.skipIf(noChromium)("with Chromium, a fleet's mesh members", () => {
     expect(await task).toMatchObject({ outcome: 'failed', error: expect.stringContaining('ada declined: no broom') });
   });
 
+  it('are listed with their escalated conflict, and are released from the inbox', async () => {
+    const handlers = { prepare: (_, ctx) => ctx.conflict(MARKUP), commit() {} };
+    const cache = await joinMesh({ home: api.home, fleet: 'office', members: ['cache'], actions: [Switch], ...handlers });
+    await app.mesh.act(Switch, { version: 1 });
+    await ui.goto('/mesh');
+    await ui.see(/cache\s+escalated\s+DATA_CONTRADICTION/, '[aria-label="Open conflicts"] tbody');
+    await ui.goto('/inbox?kind=request');
+    await ui.see('Release these members from quarantine?', '.inbox-card');
+    await ui.press('Yes');
+    await expect.poll(async () => (await app.mesh.status()).conflicts, { timeout: 30_000 }).toEqual([]);
+    await cache.leave();
+  });
+
   it('are listed as not connected while offline, beside the actions that are retained for their return', async () => {
     const { token } = await app.createMemberToken({ members: ['kiosk'], ...LONG_LEASE });
     const { joined } = await remote({ url: api.origin, token, members: ['kiosk'], actions: [Switch], commit() {} });

@@ -101,12 +101,12 @@ export class SectorKeys {
     );
   }
 
-  /** Extends to every node a quarantine that this node has stored for a conflict. Its detail may quote a user, and is left out. */
-  shareConflict(name: string, { type, operation }: NonNullable<Quarantine['conflict']>): void {
+  /** Extends to every node a quarantine that this node has stored for a conflict. A member's own detail may quote a user, and is left out. */
+  shareConflict(name: string, { type, operation, heldBy, detail }: NonNullable<Quarantine['conflict']>): void {
     if (!this.registry.state.names.has(name)) return;
     this.sector.accounts.track(
       this.registry
-        .quarantine([name], `${type}: see the result of the operation ${operation}`)
+        .quarantine([name], heldBy === 'peers' ? detail : `${type}: see the result of the operation ${operation}`)
         .catch((error: unknown) => this.sector.warn(`the quarantine of ${name} holds only on this node: ${errorMessage(error)}`)),
     );
   }

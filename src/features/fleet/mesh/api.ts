@@ -113,6 +113,11 @@ export function meshFromTransport(
       checkArgument('quarantine', 'members', members, someNames);
       return (await send({ op: 'mesh', do: 'quarantine', members })) as readonly string[];
     },
+    async resolve(member, note) {
+      checkArgument('resolve', 'member', member, is.text);
+      checkArgument('resolve', 'note', note, is.matching(/^(?=.*\S)[^\p{C}]{1,500}$/u, '1 to 500 printable characters'));
+      await send({ op: 'mesh-2', do: 'resolve', member, note });
+    },
     publicKey: () => send({ op: 'mesh-2', do: 'public-key' }) as Promise<string>,
     async register(name, url) {
       checkArgument('register', 'name', name, aMemberName);

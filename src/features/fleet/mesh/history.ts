@@ -90,7 +90,7 @@ export class MeshHistory {
     const answers =
       counts.prepared + members.filter(({ outcome, prepareMs }) => outcome === 'failed' && prepareMs === undefined).length;
     this.add({ operations: 1, reached: Number(reached), invited, inWindow, answers, conflicts });
-    this.#addIncidents(actionIncidents(request.action, result, reached, Date.now()));
+    this.addIncidents(actionIncidents(request.action, result, reached, Date.now()));
     if (request.outcomes !== 'exceptions') this.#addArrivals(members);
 
     // A commit that is not listed was inside the window.
@@ -120,7 +120,7 @@ export class MeshHistory {
     return this.#save();
   }
 
-  #addIncidents(incidents: readonly Incident[]): void {
+  addIncidents(incidents: readonly Incident[]): void {
     if (incidents.length === 0) return;
     const kept = (this.#currentHour().incidents ??= []);
     const added = incidents.slice(0, INCIDENTS_PER_HOUR - kept.length);
@@ -168,7 +168,7 @@ export class MeshHistory {
     const changed = (kind: Incident['kind'], names: object, others: object): Incident[] =>
       Object.keys(names).flatMap((name) => (name in others ? [] : { at: Date.now(), kind, name, members: 0 }));
     const wasDown = before?.downMs ?? {};
-    this.#addIncidents([...changed('outage', downMs, wasDown), ...changed('recovered', wasDown, downMs)]);
+    this.addIncidents([...changed('outage', downMs, wasDown), ...changed('recovered', wasDown, downMs)]);
 
     const members = health.sectors.reduce((sum, sector) => sum + sector.members - sector.lost, 0);
     const change = members - (before?.members ?? members);

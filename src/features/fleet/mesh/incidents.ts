@@ -3,13 +3,26 @@ import type { ActResult } from '../../mesh/core/index.ts';
 
 export interface Incident {
   readonly at: number;
-  readonly kind: 'conflict' | 'failed' | 'missed' | 'unknown' | 'unreachable' | 'no-quorum' | 'outage' | 'recovered';
+  readonly kind:
+    | 'conflict'
+    | 'failed'
+    | 'missed'
+    | 'unknown'
+    | 'unreachable'
+    | 'no-quorum'
+    | 'outage'
+    | 'recovered'
+    | 'contradicted'
+    | 'escalated'
+    | 'resolved';
   /** The member, cluster, sector or contract that it concerns. For several members, the first. */
   readonly name: string;
   /** How many members it concerns. */
   readonly members: number;
   /** The type of a conflict. */
   readonly conflict?: string;
+  /** The strategy, person or operator that resolved it. */
+  readonly by?: string;
 }
 
 /** The part of a mesh's history that has them. */
@@ -66,10 +79,13 @@ export function listArrivals({ hours }: History): { readonly lateMs: number; rea
   return [...bins].toSorted(([a], [b]) => a - b).map(([lateMs, commits]) => ({ lateMs, commits }));
 }
 
-export function formatIncident({ kind, name, members, conflict }: Incident): string {
+export function formatIncident({ kind, name, members, conflict, by }: Incident): string {
   const who = members > 1 ? `${name} and ${members - 1} more` : name;
   const texts: Readonly<Record<Incident['kind'], string>> = {
     conflict: `${name} reported a conflict (${conflict}), and was quarantined`,
+    contradicted: `${name} kept contradicting its peers, and was quarantined`,
+    escalated: `the conflict of ${who} (${conflict}) was escalated`,
+    resolved: `the conflict of ${who} (${conflict}) was resolved by ${by}`,
     failed: `${who} failed in an action`,
     missed: `${who} missed an action`,
     unknown: `${who} did not report the outcome of an action`,

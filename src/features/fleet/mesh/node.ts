@@ -23,7 +23,6 @@ import {
 import type { Telemetry } from '../../../core/ports/index.ts';
 import type * as protocol from '../../mesh/core/index.ts';
 import { Coordinator, meshHealth } from '../../mesh/core/index.ts';
-import type { FleetDefinition } from '../types.ts';
 import type { KeyRegistry } from '../keys/registry.ts';
 import { SectorKeys } from '../keys/sector-keys.ts';
 import { isTokenId } from '../keys/token-ids.ts';
@@ -33,6 +32,8 @@ import { type MeshClock, systemClock } from './alarm.ts';
 import type { Answerers } from './gather/answerers.ts';
 import type { CascadeListing } from './cascade.ts';
 import { CatchUp } from './catch-up.ts';
+import { type ConflictOptions, Conflicts } from './conflicts.ts';
+import { Contradictions } from './contradictions.ts';
 import { CurrentValues } from './current-values.ts';
 import { Driver } from './driver.ts';
 import { Enrolment } from './members/enrolment.ts';
@@ -53,8 +54,7 @@ import type { ActResult, MeshMember } from './types.ts';
 const ROOT_WAIT_MS = 60_000;
 const ROOT_POLL_MS = 20;
 
-export interface MeshNodeOptions {
-  readonly definition: FleetDefinition;
+export interface MeshNodeOptions extends ConflictOptions {
   readonly home: string;
   /** The connection to the rest of the cluster. Absent in an embedded fleet. */
   readonly link?: MeshLink | undefined;
@@ -85,6 +85,9 @@ export class MeshNode implements Sector {
   readonly keys: SectorKeys;
   readonly enrolment: Enrolment;
   readonly functions: FunctionMembers;
+  readonly telemetry: Telemetry;
+  readonly #conflicts: Conflicts;
+  readonly #contradictions: Contradictions;
   readonly #values: CurrentValues;
   readonly #catchUp: CatchUp;
   readonly #options: MeshNodeOptions;
@@ -159,6 +162,13 @@ export class MeshNode implements Sector {
       holderOf: (name) => this.#hosts.get(this.#coordinator.hostOf(name) ?? '')?.holder,
       findConnected: async (members) => (await this.#survey({ members })).members.map(({ name }) => name),
     });
+    this.telemetry = options.telemetry;
+    this.#conflicts = new Conflicts(this, this.#coordinator, options);
+    this.#contradictions = new Contradictions(this, `sector/${link?.node ?? 'local'}`, (conflict) => {
+      const quarantine = { name: conflict.member, reason: conflict.detail, conflict };
+      this.#driver.handle({ type: 'isolate', ...quarantine });
+      this.#perform({ type: 'quarantined', ...quarantine });
+    });
     this.functions = new FunctionMembers(this, this.#remoteMembers);
     registry.onChange((_names, keys) => {
       if (keys.some(isTokenId)) for (const connection of this.#connections) connection.endIfTokenRevoked();
@@ -189,6 +199,7 @@ export class MeshNode implements Sector {
     if (link === undefined) this.functions.setRoot(true);
     await Promise.all(this.#agentHosts.map(({ joined }) => joined));
     await this.functions.joined();
+    this.#conflicts.wake();
   }
 
   attach(attached: AttachedHost): HostLink {
@@ -323,6 +334,12 @@ export class MeshNode implements Sector {
     return [...changed.filter((name) => !shared.has(name)), ...shared].toSorted();
   }
 
+  /** Replaces open conflicts of this node, or ends them and their members' quarantines. */
+  updateConflicts(conflicts: readonly protocol.MemberConflict[], isResolved: boolean): void {
+    this.#driver.handle({ type: 'update-conflicts', conflicts, isResolved });
+    if (isResolved) this.#wakeCatchUp();
+  }
+
   /** `summaries` adds the health of each cluster, the members that are away and the current values. */
   async status(summaries = true): Promise<protocol.MeshHealth> {
     const { members, sectors: reported = [] } = await this.#survey({}, { health: true, summaries });
@@ -346,8 +363,9 @@ export class MeshNode implements Sector {
    * `record` tells the coordinator which calls succeeded or failed.
    */
   readonly answerers: Answerers = {
-    judge: async (type, answers) => {
-      for (const [name, isValid] of answers) this.keys.judge(name, type, isValid);
+    judge: async (request, answers, compared) => {
+      for (const [name, isValid] of answers) this.keys.judge(name, request.type, isValid);
+      this.#contradictions.judge(request, compared);
     },
     record: (calls) => this.#driver.handle({ type: 'answered', calls }),
     list: async (type, selector) => {
@@ -379,6 +397,7 @@ export class MeshNode implements Sector {
   /** Starts no more deliveries, and resolves when the operations that were started here have ended. */
   async idle(): Promise<void> {
     this.#catchUp.stop();
+    this.#conflicts.stop();
     await Promise.allSettled([...this.#acts.values()].map(({ promise }) => promise));
   }
 
@@ -389,6 +408,7 @@ export class MeshNode implements Sector {
   async close(): Promise<{ readonly aborted: Promise<unknown> }> {
     this.#closedError ??= new ClosedError(`the fleet ${this.#options.definition.name} is closed`);
     this.#catchUp.stop();
+    this.#conflicts.stop();
     this.functions.setRoot(false);
     const aborted = Promise.all(this.#agentHosts.map((host) => host.close()));
     if (this.#coordinator.hasRootLink()) {
@@ -482,6 +502,7 @@ export class MeshNode implements Sector {
         return void this.#remoteMembers.disconnect(effect.names, effect.refusable);
       case 'quarantined':
         if (effect.conflict !== undefined) this.keys.shareConflict(effect.name, effect.conflict);
+        this.#conflicts.wake();
         return this.warn(`the member ${effect.name} is quarantined until it is healed: ${effect.reason}`);
       case 'concluded':
         this.#wakeCatchUp();

@@ -39,7 +39,7 @@ import type { HandlerMesh, HandlerOperation } from './handler-methods.ts';
 /** How long closing waits for the fleet's agents to abort the actions that they have prepared. */
 const ABORT_MS = 2_000;
 
-export interface MeshServiceOptions extends Omit<MeshNodeOptions, 'checkMemberToken'> {
+export interface MeshServiceOptions extends Omit<MeshNodeOptions, 'checkMemberToken' | 'gatherDurably'> {
   readonly cluster?: (FleetGathersOptions['cluster'] & RegistryCluster) | undefined;
   readonly calls: FleetGathersOptions['flow'];
   /** Receives warnings. It must not throw. */
@@ -136,6 +136,9 @@ export class MeshService implements HandlerMesh {
     }
     if (incoming.do === 'away') return node.enrolment.findAway(incoming.selection);
     if (incoming.do === 'clear') return node.clear(incoming.type);
+    if (incoming.do === 'resolve') {
+      return (await import('./conflict-records.ts')).resolveByHand(node, incoming.member, incoming.note);
+    }
     if (incoming.do === 'status') return node.status();
     if (incoming.do === 'heal' || incoming.do === 'quarantine') return node.change(incoming.do, incoming.members);
     if (incoming.do === 'cancel') {
@@ -311,7 +314,8 @@ export class MeshService implements HandlerMesh {
 
   async #start(): Promise<MeshNode> {
     const accounts = await this.#openAccounts();
-    const options = { ...this.#options, checkMemberToken: this.#checkMemberToken };
+    const gatherDurably = this.#gathers.run.bind(this.#gathers);
+    const options = { ...this.#options, checkMemberToken: this.#checkMemberToken, gatherDurably };
     const node = new (await import('./node.ts')).MeshNode(options, this.#warn, accounts, await this.#openRegistry());
     accounts.onOverspent = (id, reason) => node.stop(id, reason);
     try {

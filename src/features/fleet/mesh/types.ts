@@ -58,6 +58,13 @@ export interface FleetMesh extends MeshTextMethods {
    */
   quarantine(members: readonly string[]): Promise<readonly string[]>;
   /**
+   * Records how a member's conflict was resolved, and ends its quarantine. The note, of at most 500 characters, goes into the ledger,
+   * which cannot be erased.
+   *
+   * @throws SkeinError with the code `not-found` if no connected member of this name has an open conflict.
+   */
+  resolve(member: string, note: string): Promise<void>;
+  /**
    * The `fleetKey` with which function members verify requests, in base 64.
    *
    * @throws InvalidOptionError if the fleet was started without `SKEIN_MESH_SECRET`.

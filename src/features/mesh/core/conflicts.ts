@@ -9,7 +9,12 @@ import { type TableOf, recordValue } from '../../../core/ports/tables.ts';
 const CONFLICT_TABLE: TableOf<'conflict', ConflictRecord> = 'conflict';
 const SETTLED_TABLE: TableOf<'settled', ConflictResolution> = 'settled';
 
-export type ConflictType = 'CONTEXT_DIVERGENCE' | 'DATA_CONTRADICTION' | 'TEMPORAL_PARADOX' | 'CAPABILITY_MISMATCH' | 'HASH_MISMATCH';
+export type ConflictType =
+  | 'CONTEXT_DIVERGENCE'
+  | 'DATA_CONTRADICTION'
+  | 'TEMPORAL_PARADOX'
+  | 'CAPABILITY_MISMATCH'
+  | 'HASH_MISMATCH';
 
 interface Conflict {
   readonly agent: number;
@@ -55,7 +60,7 @@ export const STRATEGY: Readonly<Record<ConflictType, string>> = {
 const DIVERGENCE_STEPS_LIMIT = 10;
 const CONTRADICTED_AGENTS_LIMIT = 100;
 /** The time allowed for a resolution, by priority from 0 to 4: no deadline, 1 h, 10 min, 1 min, immediately. */
-const RESOLVE_WITHIN: readonly Millis[] = [0, 3_600_000, 600_000, 60_000, 1];
+export const RESOLVE_WITHIN_MS: readonly Millis[] = [0, 3_600_000, 600_000, 60_000, 1];
 const CRITICAL = 4;
 const PAGE_MAX = 200;
 
@@ -116,7 +121,7 @@ export class ConflictLog {
   add(conflict: Conflict, operation: string, now: Millis, number: number): ConflictRecord {
     const id = `${String(now).padStart(14, '0')}-${String(number).padStart(6, '0')}`;
     const priority = conflictPriority(conflict.type, conflict.extent);
-    const within = RESOLVE_WITHIN[priority]!;
+    const within = RESOLVE_WITHIN_MS[priority]!;
     const record: ConflictRecord = {
       ...conflict,
       id,

@@ -4,6 +4,7 @@
  */
 import { CancelledError, canonicalJson, copyJson, errorMessage, TimeoutError, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
 import { isViolation } from '../../../core/protocol/schemas/validator.ts';
+import { findDissent } from './dissent.ts';
 import { checkGatherOptions, invite, ruleFor } from './options.ts';
 import { Tally } from './tally.ts';
 import type {
@@ -105,7 +106,8 @@ class GatherRun<R> {
     const personTimeoutMs = this.#options.timeoutMs ?? (isSample ? TIMEOUT_MS : PERSON_TIMEOUT_MS);
     const { priority, approvedBy, members, labels } = this.#options;
     const scope = { ...(members && { members }), ...(labels && { labels }) };
-    const request = { ...planned, personTimeoutMs, ...((members ?? labels) && { scope }) };
+    const comparison = this.#options.agreeOn !== undefined && { isCompared: true };
+    const request = { ...planned, ...comparison, personTimeoutMs, ...((members ?? labels) && { scope }) };
     this.#id = request.id;
     const { timeoutMs = TIMEOUT_MS, signal: own } = this.#options;
     const { signal: ended } = this.#ended;
@@ -234,6 +236,9 @@ class GatherRun<R> {
     if (this.#ended.signal.aborted) return;
     const reached = reason === 'quorum';
     if (reason !== 'stopped') this.#onVerdict?.(reached);
+    if (tally !== null && this.#options.agreeOn !== undefined) {
+      for (const [member, peersSaid] of findDissent(this.#targets, tally)) this.#targets[member]!.onCompared?.(peersSaid);
+    }
     this.#settle.resolve({
       id: this.#id,
       reached,

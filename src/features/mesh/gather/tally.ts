@@ -31,10 +31,11 @@ export class Tally {
   hedges = 0;
   /** The largest group of members that agree. */
   leading: readonly number[] = [];
+  /** The members that agree, by the key of their answer. */
+  readonly groups: Map<string, number[]> = new Map();
   readonly #rule: TallyRule;
   /** The number of open calls to each member, which is 0 once it has finished. */
   readonly #calls: Uint8Array;
-  readonly #groups = new Map<string, number[]>();
   /** The latencies of the answers, in ascending order. */
   readonly #latencies: number[] = [];
   #open: number;
@@ -63,8 +64,8 @@ export class Tally {
     this.#calls[member] = 0;
     this.#latencies.push(now);
     if (key !== null) {
-      const group = this.#groups.get(key) ?? [];
-      this.#groups.set(key, group);
+      const group = this.groups.get(key) ?? [];
+      this.groups.set(key, group);
       if (group.push(member) > this.leading.length) this.leading = group;
     }
     this.#onMemberFinished(now);

@@ -23,6 +23,9 @@ const TIMEOUT = timeout();
 /** A number without a unit is in milliseconds. */
 const WINDOW = custom(TIMEOUT.expected, '50ms', (text) => TIMEOUT.parse(/^\d+$/.test(text) ? `${text}ms` : text));
 
+/** A share that may be zero. */
+const LIMIT = custom(SHARE.expected, '5%', (text) => (/^0(\.0+)?%?$/.test(text) ? 0 : SHARE.parse(text)));
+
 export const CAPABILITY: Flag = {
   type: 'string',
   value: 'NAME',
@@ -130,6 +133,22 @@ const ACT: Flags = {
     subcommands: ['act'],
     help: 'act: target time: 14:30, 14:30:05 or +30s',
     default: 'as soon as the members are prepared',
+  },
+  'conflict-max': {
+    type: 'string',
+    value: 'SHARE',
+    accepts: LIMIT,
+    subcommands: ['act'],
+    help: 'act: abort if more than this share of the members reports a conflict',
+    default: '100%',
+  },
+  'transit-max': {
+    type: 'string',
+    value: 'SHARE',
+    accepts: LIMIT,
+    subcommands: ['act'],
+    help: 'act: wait until at most this share of the members is still preparing',
+    default: '100%',
   },
   window: {
     type: 'string',

@@ -29,7 +29,7 @@ export const MESH: Commands = {
       ['kpis', 'Show the key performance indicators beside their targets'],
       ['incidents', 'List failures and how they were handled'],
       ['conflicts [target]', 'List conflicts between members'],
-      ['resolve <id> <text>', 'Record how a conflict was resolved'],
+      ['resolve <member> <text>', "Record how a member's conflict was resolved, and end its quarantine"],
       ['report [file]', 'Write an HTML report (default: `mesh-report.html`)'],
     ],
     flags: MESH_FLAGS,

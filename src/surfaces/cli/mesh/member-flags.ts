@@ -8,6 +8,8 @@ import type { CascadeOptions } from '../../../features/fleet/engine/definition/m
 export function actOptions(flags: Parsed, now: number): ActOptions & CascadeOptions {
   return callOptions(flags, {
     at: flags.value<TargetTime>('at')?.(now),
+    conflictMax: flags.value('conflict-max'),
+    transitMax: flags.value('transit-max'),
     windowMs: flags.number('window'),
     marginMs: flags.number('margin'),
     requireAll: flags.on('require-all') || null,

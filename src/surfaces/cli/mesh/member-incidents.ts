@@ -1,4 +1,4 @@
-/** `skein mesh conflicts`, `incidents` and `report` for a running fleet. */
+/** `skein mesh conflicts`, `resolve`, `incidents` and `report` for a running fleet. */
 import { writeFile } from 'node:fs/promises';
 import { plural } from '../../../core/kernel/plural.ts';
 import { createMeshClient } from '../../../features/fleet/client/connect.ts';
@@ -45,13 +45,28 @@ export function printConflicts(target: string | undefined, flags: Parsed, surfac
       return { kind: 'missing', what, details: [], next: 'skein mesh members' };
     }
 
-    const reported = incidents.filter(({ kind, at, conflict, name }) => kind === 'conflict' && isWanted(at, conflict, name));
-    const log = flags.on('open') ? [] : reported;
+    const events = incidents.filter(({ at, conflict, name }) => conflict !== undefined && isWanted(at, conflict, name));
+    const reported = events.filter(({ kind }) => kind === 'conflict' || kind === 'contradicted');
+    const log = flags.on('open') ? [] : events;
 
     const texts = [...open.map(formatOpenConflict), ...incidentTexts(log, flags.on('open') ? 0 : omitted)];
     const logged = flags.on('open') ? '' : `, and ${reported.length} reported in ${hours} h`;
     const title = plural(open.length, 'open conflict') + logged;
     return print('conflicts', connection, [title, ...texts], { open, log, omitted }, surface, json);
+  });
+}
+
+export function resolveConflict(member: string, note: string, flags: Parsed, surface: Surface): Promise<ExitCode> {
+  return withFleet('mesh', flags, surface, async (connection, json) => {
+    await createMeshClient(connection).resolve(member, note);
+    return print(
+      'resolve',
+      connection,
+      [`resolved the conflict of ${member}, and ended its quarantine`],
+      { member },
+      surface,
+      json,
+    );
   });
 }
 
@@ -104,8 +119,8 @@ function readMesh(connection: FleetConnection): Promise<[History, MeshHealth]> {
   return Promise.all([readHistory(connection), createMeshClient(connection).status()]);
 }
 
-function formatOpenConflict({ member, type, detail }: MeshHealth['conflicts'][number]): string {
-  return `open: ${member}, ${type}: ${detail}`;
+function formatOpenConflict({ member, type, detail, escalatedAt }: MeshHealth['conflicts'][number]): string {
+  return `${escalatedAt === undefined ? 'open' : 'escalated'}: ${member}, ${type}: ${detail}`;
 }
 
 function incidentTexts(incidents: readonly Incident[], omitted: number): string[] {

@@ -146,7 +146,10 @@ export function healthLines({ mode, members, active, breaker, sectors, conflicts
       ...(sector.absent ?? []).map((name) => `${sector.name}: ${name} is quarantined and not connected`),
       ...(sector.duplicates ?? []).map((name) => `two clients use the name ${name}: give each device its own name and key`),
     ]),
-    ...conflicts.map(({ member, type, detail }) => `conflict of ${member}, ${type}: ${detail}`),
+    ...conflicts.map(
+      ({ member, type, detail, escalatedAt }) =>
+        `${escalatedAt === undefined ? '' : 'escalated '}conflict of ${member}, ${type}: ${detail}`,
+    ),
   ];
   return lines.length > ROWS_MAX ? [...lines.slice(0, ROWS_MAX), `and ${lines.length - ROWS_MAX} more; --json lists all`] : lines;
 }

@@ -18,7 +18,7 @@ export interface ActionContext {
   readonly at: number | null;
   /**
    * Reports that the action contradicts the member's own state, and throws. The member is then excluded from actions
-   * (quarantined) until `mesh.heal()` is called, and `mesh.status()` lists the conflict. The default type is
+   * (quarantined) until it commits `Resolve` or a person releases it, and `mesh.status()` lists the conflict. The default type is
    * `DATA_CONTRADICTION`.
    */
   readonly conflict: (

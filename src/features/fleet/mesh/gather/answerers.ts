@@ -3,6 +3,7 @@
  * other processes.
  */
 import type { Json } from '../../../../core/kernel/index.ts';
+import type { GatherRequest } from '../../../../platform/gather-types.ts';
 import type { SignedStatement } from '../../keys/statement.ts';
 import type { MemberSelector, MeshMember } from '../types.ts';
 
@@ -20,8 +21,12 @@ export interface CallOptions {
 }
 
 export interface Answerers {
-  /** Counts, for each member that has answered a gather, whether its answers had the contract's schema. */
-  judge(type: string, isValid: ReadonlyMap<string, boolean>): Promise<void>;
+  /** Counts, for each member that has answered a gather, whether its answers had the contract's schema and agreed with its peers'. */
+  judge(
+    request: GatherRequest,
+    isValid: ReadonlyMap<string, boolean>,
+    compared: ReadonlyMap<string, string | null>,
+  ): Promise<void>;
   /**
    * Updates the members' circuit breakers with the outcomes of one gather. `call` appends to `calls` whenever a member answers or
    * fails.

@@ -20,10 +20,11 @@ import type { MeshHealth } from '../../../mesh/core/index.ts';
 export async function joinedTargets(
   joined: Answerers,
   accounts: MeshAccounts,
-  { id, type, data, admission, resultHash }: GatherRequest,
+  request: GatherRequest,
   contract: Contract | undefined,
   ended: AbortSignal,
 ): Promise<GatherTarget[]> {
+  const { id, type, data, admission, resultHash, isCompared = false } = request;
   const members = (await joined.list(type, {})).filter(
     ({ state, breaker, role }) =>
       state === 'up' && (admission === undefined || breaker === 'closed' || (breaker === 'half-open' && role === 'lead')),
@@ -39,10 +40,11 @@ export async function joinedTargets(
   if (calls !== undefined) ended.addEventListener('abort', () => calls.length > 0 && joined.record(calls));
   let refusal: (() => string | null) | undefined;
   const isValid = new Map<string, boolean>();
+  const compared = new Map<string, string | null>();
   const statements = new Set<SignedStatement>();
   const replies: [string, Json][] = [];
   ended.addEventListener('abort', () => {
-    accounts.track(joined.judge(type, isValid));
+    accounts.track(joined.judge(request, isValid, compared));
     accounts.attest({ id, type, kind: 'answer', replies, statements: [...statements] });
   });
   return members.map((member, index) => ({
@@ -51,6 +53,9 @@ export async function joinedTargets(
     labels: member.labels,
     idempotent: member.idempotent,
     onInvalid: () => void (contract?.result == null && isValid.has(member.name) && isValid.set(member.name, false)),
+    onCompared: isCompared
+      ? (peersSaid) => void (isValid.get(member.name) !== false && compared.set(member.name, peersSaid))
+      : undefined,
     async call(signal) {
       const reason = (refusal ??= accounts.watch(id, ended))();
       if (reason !== null) throw new Error(reason);

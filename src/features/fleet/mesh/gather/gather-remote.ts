@@ -55,6 +55,7 @@ export async function remoteTargets(
     ...member,
     call: (signal) => session.call(index, signal),
     onInvalid: () => void session.invalid.push(index),
+    onCompared: request.isCompared === true ? (peersSaid) => session.noteComparison(index, peersSaid) : undefined,
   }));
   const onVerdict = (reached: boolean): void => void (session.verdict = { reached });
   return Object.assign(targets, { onVerdict }, opened.away && { away: opened.away });
@@ -64,6 +65,8 @@ class RemoteSession {
   /** The indexes of the members whose answers were invalid. */
   readonly invalid: number[] = [];
   verdict: { readonly reached: boolean } | undefined;
+  readonly #agreeing: number[] = [];
+  readonly #dissenting: [member: number, peersSaid: string][] = [];
   readonly #exchange: GatherExchange;
   readonly #address: SessionAddress;
   readonly #isPacked: boolean;
@@ -99,8 +102,14 @@ class RemoteSession {
     return call.promise;
   }
 
+  noteComparison(member: number, peersSaid: string | null): void {
+    if (peersSaid === null) this.#agreeing.push(member);
+    else this.#dissenting.push([member, peersSaid]);
+  }
+
   close(): Promise<unknown> {
-    return this.#request({ do: 'close', invalid: this.invalid, ...this.verdict }, AbortSignal.timeout(CLEANUP_MS));
+    const compared = { agreeing: toRuns(this.#agreeing.toSorted((a, b) => a - b)), dissenting: this.#dissenting };
+    return this.#request({ do: 'close', invalid: this.invalid, compared, ...this.verdict }, AbortSignal.timeout(CLEANUP_MS));
   }
 
   #wake(): void {

@@ -40,6 +40,8 @@ export class GatherSession {
     if (request.do === 'read') return this.#outcomesAfter(request.after, request.isPacked === true);
     if (request.do === 'close') {
       for (const member of request.invalid ?? []) this.#targets[member]?.onInvalid?.();
+      for (const member of fromRuns(request.compared?.agreeing ?? [])) this.#targets[member]?.onCompared?.(null);
+      for (const [member, peersSaid] of request.compared?.dissenting ?? []) this.#targets[member]?.onCompared?.(peersSaid);
       if (request.reached !== undefined) this.#targets.onVerdict?.(request.reached);
       this.close();
     } else {

@@ -30,7 +30,13 @@ export type SessionRequest =
   /** Long-polls for the outcomes after the first `after`. It answers as soon as there is one, or after a short timeout. */
   | { readonly do: 'read'; readonly after: number; readonly isPacked?: boolean }
   /** `invalid` has the indexes of the members whose answers violate the caller's contract. `reached` is the verdict. */
-  | { readonly do: 'close'; readonly invalid?: readonly number[]; readonly reached?: boolean };
+  | { readonly do: 'close'; readonly invalid?: readonly number[]; readonly reached?: boolean; readonly compared?: Comparison };
+
+/** What `GatherTarget.onCompared` was told, by the indexes of the members. */
+interface Comparison {
+  readonly agreeing: RunLengths;
+  readonly dissenting: readonly (readonly [member: number, peersSaid: string])[];
+}
 
 export interface SessionAddress {
   readonly session: string;

@@ -7,6 +7,7 @@ import { aContract, type Contract } from '../../../../core/protocol/index.ts';
 import { type AgentPayload, ANSWER_PREFIX } from '../../engine/core/index.ts';
 import type { Agent, AgentContext } from '../../engine/index.ts';
 import { Ask, Broadcast, Delegate } from '../../engine/definition/member-rules.ts';
+import { Escalation } from '../../engine/definition/conflict-contracts.ts';
 import { agent, NonRetryableError } from '../../engine/definition/agent.ts';
 import type { FlowServices, RunIo } from '../../engine/execution/run-services.ts';
 
@@ -19,7 +20,7 @@ const FORM_CHARS_MAX = 16_000;
 
 /** The options of `person`. */
 export interface PersonOptions<F extends readonly Contract[] = readonly Contract[]> {
-  /** The contracts that the person answers. The inbox builds a form from each `result`. Default: `Ask`, `Delegate` and `Broadcast`. */
+  /** The contracts that the person answers. The inbox builds a form from each `result`. Default: `Ask`, `Delegate`, `Broadcast` and `Escalation`. */
   readonly offers?: F;
   /** The role that is needed to answer. Default: `operator`. */
   readonly role?: 'operator' | 'approver';
@@ -38,10 +39,9 @@ export type PersonReply = { readonly by: string } & ({ readonly value: unknown }
  * @example
  * const reviewer = person('reviewer', { offers: [Vote], people: ['ada@example.com'] });
  */
-export function person<const F extends readonly Contract[] = readonly [typeof Ask, typeof Delegate, typeof Broadcast]>(
-  name: string,
-  options: PersonOptions<F> = {},
-): Agent<readonly [], readonly [], F> {
+export function person<
+  const F extends readonly Contract[] = readonly [typeof Ask, typeof Delegate, typeof Broadcast, typeof Escalation],
+>(name: string, options: PersonOptions<F> = {}): Agent<readonly [], readonly [], F> {
   checkArgument('person', 'name', name, is.text);
   checkOptions<PersonOptions>(`person ${name}`, options, {
     offers: is.listOf(aContract, 1),
@@ -49,7 +49,7 @@ export function person<const F extends readonly Contract[] = readonly [typeof As
     people: is.listOf(is.matching(/^[!-~]{1,100}$/, 'a name as GET /api/v1/me returns it, such as ada@example.com'), 1, 100),
   });
   const { role = 'operator', people } = options;
-  const offers: readonly Contract[] = [...(options.offers ?? [Ask, Delegate, Broadcast])];
+  const offers: readonly Contract[] = [...(options.offers ?? [Ask, Delegate, Broadcast, Escalation])];
   const forms = Object.fromEntries(offers.map((contract) => [contract.type, describeForm(name, contract)]));
   const create = (deadline?: unknown): Agent =>
     agent(name, { offers, waitingMax: WAITING_MAX }, async (_, ctx) => (await awaitAnswer(ctx, name, deadline)) as never);

@@ -64,7 +64,11 @@ export async function meshCommand(flags: Parsed, surface: Surface, commands: Com
       return (await import('../member-incidents.ts')).printIncidents(flags, surface);
     }
     case 'resolve':
-      throw new ProblemError({ kind: 'usage', what: "a member's conflict ends when it is healed", next: 'skein heal MEMBER' });
+      if (words.length < 2) {
+        const what = 'resolve needs a member and a note on how its conflict was resolved';
+        throw new ProblemError({ kind: 'usage', what, next: 'skein mesh conflicts --open' });
+      }
+      return (await import('../member-incidents.ts')).resolveConflict(first!, words.slice(1).join(' '), flags, surface);
     case 'freeze':
     case 'thaw':
       if (words.length > 1) {

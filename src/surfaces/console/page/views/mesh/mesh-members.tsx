@@ -75,6 +75,19 @@ const VALUE_COLUMNS: readonly Column<Schema<'CurrentValue'>>[] = [
   { title: 'Action', kind: 'optional', cell: ({ id }) => names([id]) },
 ];
 
+const CONFLICTS_SHOWN = 50;
+
+const CONFLICT_COLUMNS: readonly Column<Schema<'MemberConflict'>>[] = [
+  { title: 'Member', cell: ({ member }) => member },
+  {
+    title: 'State',
+    cell: ({ escalatedAt }) =>
+      escalatedAt === undefined ? <Badge tone="busy">open</Badge> : <Badge tone="bad">escalated</Badge>,
+  },
+  { title: 'Type', cell: ({ type }) => names([type]) },
+  { title: 'Detail', cell: ({ detail }) => <Clipped text={detail} chars={NAMES_CHARS} /> },
+];
+
 export function Members({ fleets }: { readonly fleets: readonly string[] }): View {
   const { fleet = fleets[0]!, order = 'slowest', state, q } = useQuery();
   const members = usePaged(endpoint('/fleets/{fleet}/members', { fleet, order, state, q }), { pace: 'live' });
@@ -106,7 +119,7 @@ export function Members({ fleets }: { readonly fleets: readonly string[] }): Vie
 function Totals({ fleet }: { readonly fleet: string }): View | null {
   const health = useLive(endpoint('/fleets/{fleet}/mesh', { fleet })).data;
   if (health === undefined) return null;
-  const { mode, members, active, sectors, away = [], current = [] } = health;
+  const { mode, members, active, sectors, conflicts, away = [], current = [] } = health;
   if (members + away.length + current.length === 0) return null;
   const alarm = (label: string, count: number): Stat => ({
     label,
@@ -140,6 +153,11 @@ function Totals({ fleet }: { readonly fleet: string }): View | null {
             chars={NAMES_CHARS}
           />
         </Notice>
+      )}
+      {conflicts.length > 0 && (
+        <Panel title={`Open conflicts (${formatInteger(conflicts.length)})`}>
+          <Table label="Open conflicts" columns={CONFLICT_COLUMNS} rows={conflicts.slice(0, CONFLICTS_SHOWN)} />
+        </Panel>
       )}
       {current.length > 0 && (
         <Panel title="Current values">

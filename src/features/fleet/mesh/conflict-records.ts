@@ -1,0 +1,35 @@
+/** Records what becomes of conflicts in the ledger, the incidents and the metrics, and takes an operator's resolution. */
+import { randomUUID } from 'node:crypto';
+import { sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
+import type { MemberConflict } from '../../mesh/core/index.ts';
+import type { MeshNode } from './node.ts';
+
+/**
+ * Records one event for conflicts of the same operation and type. `by` is the strategy or the member that resolved them. Rejects if
+ * the ledger is unavailable.
+ */
+export async function recordConflicts(
+  { spending, telemetry }: MeshNode,
+  kind: 'contradicted' | 'escalated' | 'resolved',
+  conflicts: readonly MemberConflict[],
+  by?: string,
+): Promise<void> {
+  const { operation, type: conflict, member } = conflicts[0]!;
+  const facts = { conflict, members: conflicts.length, ...(by !== undefined && { by }) };
+  const membersSha256 = sha256Hex(JSON.stringify(conflicts.map((one) => one.member).toSorted()));
+  await spending.record({ operation, part: kind, member, membersSha256, ...facts }, randomUUID());
+
+  spending.history.addIncidents([{ at: Date.now(), kind, name: member, ...facts }]);
+  telemetry.measure(`skein_mesh_conflicts_total{event="${kind}"}`, conflicts.length);
+}
+
+/** Implements `FleetMesh.resolve`. */
+export async function resolveByHand(node: MeshNode, member: string, note: string): Promise<void> {
+  const conflict = (await node.status(false)).conflicts.find((one) => one.member === member);
+  if (conflict === undefined) {
+    const next = 'see skein mesh conflicts --open, or release an absent member with skein heal';
+    throw new SkeinError('not-found', `no connected member called ${member} has an open conflict: ${next}`);
+  }
+  await recordConflicts(node, 'resolved', [conflict], `an operator: ${note}`);
+  await node.change('heal', [member]);
+}
