@@ -9,6 +9,7 @@ import * as host from '../core/contracts/host.ts';
 import { canonicalJson, errorMessage, type Json } from '../core/kernel/index.ts';
 import type { RecordQuery } from '../core/ports/cold-records.ts';
 import { StoreError, type StoredWrite } from '../core/ports/store.ts';
+import { findRemovedReceiver } from '../migrations/platform/shard-letters.ts';
 import type { ControlAnswer, ControlRequest } from '../runtime/embedded/index.ts';
 import { countLettersByAudience } from '../runtime/embedded/store/letter-order.ts';
 import { queryStore, readStore, withSnapshot } from '../runtime/embedded/store/reading.ts';
@@ -150,7 +151,7 @@ export async function retryOrDropLetters(
     await changeStoredRecords(store, { room: host.HOST_ACTOR, table: host.DEAD_TABLE, keys: rest }, (records) =>
       records.flatMap((record) => {
         const letter = parseStored(record) as unknown as host.DeadLetter;
-        const futile = command.action === 'drop' ? null : host.findFutileRetry(letter, command.from);
+        const futile = command.action === 'drop' ? null : (findRemovedReceiver(letter) ?? host.findFutileRetry(letter, command.from));
         outcomes.set(
           record.key,
           futile === null ? { ok: true, value: done } : refuse({ kind: 'refused', what: futile, next: next(record.key) }),

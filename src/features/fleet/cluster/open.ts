@@ -308,6 +308,9 @@ async function startServing(
   await users.start(resume);
   isErasing = false;
 
+  const { migrateStandaloneShards } = await import('../../../migrations/features/fleet/shards/standalone-shards.ts');
+  const warn = (detail: string): void => node.report('warn', detail);
+  await migrateStandaloneShards({ definition, home, send: flow.send, readState: partitions.readState, warn });
   if (embeddedBacklog.exists) await serveNodeBacklog(context, partitions, embeddedBacklog, () => true).start();
   await backlog.start();
   return { answerToken, directory, backlog, users };

@@ -93,7 +93,7 @@ async function runShards() {
   void app.need(Refund, { customer: 'cy', text: `loquat${' '.repeat(70_000)}` });
   void app.need('archive', { year: 2020 });
   // A message that violates its contract is a dead letter of its receiver.
-  const database = new DatabaseSync(join(home, 'hosts', app.address.slice(-12), 'store.db'), { readOnly: true });
+  const database = new DatabaseSync(join(home, 'hosts', monitor.address.slice(-12), 'store.db'), { readOnly: true });
   const { envelope } = JSON.parse(database.prepare(`SELECT value FROM record WHERE "table" = 'peer-outbox'`).get().value);
   const id = 'dead'.repeat(8);
   app.hostForErasure().deliver({ ...envelope, id, idempotencyKey: id, audience: app.address, data: { not: 'an update' } });
