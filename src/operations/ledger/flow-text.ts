@@ -29,10 +29,15 @@ export function formatFlowDecision(body: Body): string | null {
     return `${String(took)} for agent ${String(agent)} waits for approval ${approval}: ${body['requested']}`;
   }
   if (typeof body['budget_exhausted'] === 'string') return `the budget of ${body['budget_exhausted']} is exhausted`;
-  // The next three shapes come from the fleet's mesh: the spending of an operation's members, a sector's signed report, and the
-  // start or end of a gather.
+  // The next shapes come from the fleet's mesh: the spending of an operation's members, a model's translation of a sentence, a
+  // sector's signed report, and the start or end of a gather.
   if (typeof body['members_of'] === 'string') {
     return `the members of ${body['members_of']} ${formatUsage(body['usage'])[0] ?? 'used nothing'}`;
+  }
+  if (typeof body['translation'] === 'string') {
+    const started = body['part'] === 'begin' ? 'began' : 'was denied';
+    const outcome = body['part'] === 'end' ? (formatUsage(body['usage'])[0] ?? 'used nothing') : started;
+    return `the translation of a sentence of ${String(body['from'])} by ${String(body['model'])} ${outcome}`;
   }
   if ('sector_report' in body) return `sector/${(body['node'] as string | null) ?? 'local'} signed the replies of its members`;
   if (typeof body['gather'] === 'string') {

@@ -42,7 +42,7 @@ test('a negation or an unknown qualifier is never ignored in a command or a conf
     const words = sentence.split(/ +/);
     const altered = words.toSpliced(position % (words.length + 1), 0, inserted).join(' ');
     expect(meaningOf(altered), altered).not.toBe(meaningOf(sentence));
-    // The word may only become part of a message or name a capability, where the plan shows it.
+    // The word may only become part of a message, where the plan shows it.
     const { kind, calls } = parseSentence(altered);
     if (kind === 'calls') expect(JSON.stringify(calls), altered).toContain(inserted);
   });
@@ -61,5 +61,5 @@ test('long and repetitive natural-language commands are refused', () => {
 
 test('the refusal of a natural-language command names its cause and the nearest commands, without guessing a target', () => {
   expect(parseSentence('freeze sector 1 if it is slow').why).toBe('conditions and times are not supported');
-  expect(nearestCommands('stop the mesh')).toEqual(['skein halt TARGET', 'skein mesh down']);
+  expect(nearestCommands('stop the mesh')).toEqual(['skein halt fleet/NAME']);
 });

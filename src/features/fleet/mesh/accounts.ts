@@ -212,6 +212,11 @@ export class MeshAccounts {
     await writing;
   }
 
+  /** Sends a charge for an operator's own model call. Returns the description of a budget that cannot cover it, or null. */
+  chargeOperator(charge: Omit<Charge, 'key'>, idempotencyKey: string): Promise<string | null> {
+    return this.#sendCharge('', charge, idempotencyKey);
+  }
+
   /** Records that halts or policies kept a gather from every member, if that is what `error` says, and throws the error. */
   async recordRefusal({ id, type, from = '' }: GatherRequest, error: unknown): Promise<never> {
     if (error instanceof SkeinError && error.code === 'denied') {

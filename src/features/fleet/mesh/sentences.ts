@@ -3,13 +3,12 @@
  * answered at once. A change runs only after a confirmation: a quarantine excludes members from new operations, and a heal ends
  * the quarantine. So does a broadcast, a question to the members or a task, because each may cost money.
  *
- * `parseSentence` turns a sentence into `Call`s, each of which names a command (`tool`) and its targets. That parser was written
- * for the standalone mesh (`openMesh`), whose agents have numbers instead of names.
+ * `parseSentence` or a model turns a sentence into `Call`s, each of which names a command (`tool`) and its targets.
  */
 import { SkeinError } from '../../../core/kernel/index.ts';
 import type { MeshHealth } from '../../mesh/core/index.ts';
 import type { Call, Scope } from '../../mesh/natural-language/calls.ts';
-import { parseSentence, type Reading } from '../../mesh/natural-language/grammar.ts';
+import { LENGTH_MAX, nearestCommands, parseSentence, type Reading } from '../../mesh/natural-language/grammar.ts';
 import { selectorNames } from './cascade.ts';
 import type { FleetMesh, MeshMember } from './types.ts';
 
@@ -55,7 +54,7 @@ export interface MeshConversation {
 
 /**
  * Answers one sentence. Returns the lines to print (`says`) and the next state of the conversation. `send` carries out a confirmed
- * broadcast, question or task, and describes its result.
+ * broadcast, question or task, and describes its result. With `translate`, a model reads the sentence instead of the grammar.
  *
  * @throws SkeinError with the code `unclear` if any part of the sentence is not understood. Nothing has changed then.
  */
@@ -64,13 +63,19 @@ export async function answerSentence(
   text: string,
   before: MeshConversation,
   send: (change: TextChange) => Promise<readonly string[]>,
+  translate?: (sentence: string) => Promise<Reading>,
 ): Promise<MeshConversation & { readonly says: readonly string[] }> {
+  // A yes or a no never reaches the model, so only the operator can confirm a plan.
+  const isForModel = text.length <= LENGTH_MAX && !['yes', 'no'].includes(parseSentence(text).kind);
+  const translated = isForModel ? await translate?.(text) : undefined;
   const interpreter = new SentenceInterpreter(...(await Promise.all([mesh.members(), mesh.status()])), before.topic);
-  const reading = interpreter.read(text);
+  const reading = translated ?? interpreter.read(text);
   // `no` means that the operator declined the pending plan, and `refused` that the parser rejected the sentence.
   if (reading.kind === 'no') return { says: ['no action taken'], topic: before.topic, plan: [] };
   if (reading.kind === 'refused') {
-    throw unclearError(`did not understand the sentence: ${reading.why || 'check its words and the names in it'}`);
+    const commands = nearestCommands(text);
+    const advice = commands.length === 0 ? '' : `; see ${commands.join(', or ')}`;
+    throw unclearError(`did not understand the sentence: ${reading.why || 'check its words and the names in it'}${advice}`);
   }
   const says = reading.calls.flatMap((call) => interpreter.answer(call, text));
   const { topic } = interpreter;
@@ -101,8 +106,8 @@ class SentenceInterpreter {
   readonly #known: ReadonlySet<string>;
   /** The agents that handle messages. They can be sent a text, but not quarantined. */
   readonly #handling: ReadonlySet<string>;
-  /** What the broadcast that the parser finds stands for. */
-  #sending: Pick<TextChange, 'method' | 'sample'> = { method: 'broadcast' };
+  /** What the broadcast that the parser finds stands for, if it is a question or a task. */
+  #sending: Partial<Pick<TextChange, 'method' | 'sample'>> = {};
   readonly #aliases = new Map<string, string>();
 
   constructor(members: readonly MeshMember[], health: MeshHealth, topic: readonly string[]) {
@@ -150,14 +155,14 @@ class SentenceInterpreter {
       this.plan.push({ method: tool === 'heal' || tool === 'thaw' ? 'heal' : 'quarantine', names: this.topic });
       return [];
     }
-    if (tool === 'broadcast') {
+    if (tool === 'broadcast' || tool === 'ask' || tool === 'delegate') {
       const { target, text } = call.input;
-      // Outside quotation marks, names have been replaced by aliases.
+      // Outside quotation marks, names have been replaced by aliases. A model must not send words of its own.
       if (!sentence.includes(text)) throw unclearError('put the message in quotation marks');
-      const agent = this.#aliases.get(target) ?? '';
+      const agent = this.#aliases.get(target) ?? target;
       const names = target === 'mesh' ? undefined : this.#handling.has(agent) ? [agent] : this.#namesFor(target);
       if (names?.length === 0) throw unclearError('no member matches');
-      this.plan.push({ ...this.#sending, text, ...(names && { names }) });
+      this.plan.push({ method: tool, ...this.#sending, text, ...(names && { names }) });
       return [];
     }
     if (this.plan.length > 0) throw unclearError('only another change can follow a change: say the rest after confirming it');
@@ -167,13 +172,6 @@ class SentenceInterpreter {
       return slowest.length === 0
         ? ['no members']
         : slowest.map(({ name, impedanceMs }) => `${name}: ${impedanceMs?.toFixed(1) ?? '?'} ms`);
-    }
-    if (tool !== 'status' && tool !== 'conflicts' && tool !== 'incidents') {
-      throw unclearError(
-        tool === 'kpis' || tool === 'daily'
-          ? `for this report, run skein mesh ${tool}`
-          : `"${tool.replace('_', ' ')}" works only in a standalone mesh`,
-      );
     }
     this.topic = this.#resolve({ targets: call.input.targets ?? ['mesh'] });
     const members = this.#membersMatching(this.topic);

@@ -2,7 +2,7 @@
  * The commands that an operator can give a mesh in natural language, in the form of tool calls. Either the built-in grammar or a
  * language model translates a sentence into these calls, and this file validates them.
  */
-import type { TObject, TProperties } from 'typebox';
+import type { TObject, TProperties, TString } from 'typebox';
 import { Type } from '../../../core/protocol/schemas/schema.ts';
 import { schemaLibrary } from '../../../runtime/embedded/schema-library.ts';
 
@@ -17,82 +17,71 @@ export interface Scope {
   readonly except?: readonly string[];
 }
 
-export type ReadCall =
-  | ToolCall<'status' | 'stuck' | 'conflicts', Partial<Scope>>
-  | ToolCall<'recent', { readonly minutes: number }>
-  | ToolCall<'slowest' | 'incidents' | 'jobs' | 'on_call' | 'last_broadcast' | 'kpis' | 'daily', { readonly targets?: never }>;
-export type ChangeCall =
+type ReadCall =
+  | ToolCall<'status' | 'conflicts', Partial<Scope>>
+  | ToolCall<'slowest' | 'incidents', { readonly targets?: never }>;
+type ChangeCall =
   | ToolCall<'heal' | 'freeze' | 'thaw' | 'route_around', Scope>
-  | ToolCall<'broadcast', { readonly target: string; readonly text: string }>
-  | ToolCall<'add', { readonly count: number; readonly class?: string }>
-  | ToolCall<'exclude' | 'include', { readonly class: string; readonly capability: string }>
-  | ToolCall<'cancel_job', { readonly job: number }>
-  | ToolCall<'calibrate'>;
+  | ToolCall<'broadcast' | 'ask' | 'delegate', { readonly target: string; readonly text: string }>;
 export type Call = ReadCall | ChangeCall;
+type Tools = Readonly<Record<Call['tool'], TObject>>;
 
 /** The most targets in one call. It is bounded because the change to each target is prepared separately. */
 export const TARGETS_MAX = 128;
 const CALLS_MAX = 8;
 
-const Target = Type.String({
-  pattern: '^(mesh|it|them|(sector|cluster|agent)/(0|[1-9][0-9]{0,6})|class/[A-F])$',
-  description: 'mesh, sector/N, cluster/N, agent/N or class/A to class/F. "it" and "them" refer to the previous answer.',
-});
-const targets = Type.Array(Target, { minItems: 1, maxItems: TARGETS_MAX });
-const scope = { targets, except: Type.Optional(targets) };
-const minutes = Type.Integer({ minimum: 1, maximum: 10_080, description: 'How far to look back' });
-const agentClass = Type.String({ pattern: '^[A-F]$' });
-const routing = { class: agentClass, capability: Type.String({ minLength: 1, maxLength: 64 }) };
+const READS: readonly Call['tool'][] = ['status', 'conflicts', 'slowest', 'incidents'];
 
-const tool = (description: string, properties: TProperties): TObject =>
-  Type.Object(properties, { additionalProperties: false, description });
+/** The tools of the grammar, to which each name has been given as a number. */
+export const GRAMMAR_TOOLS: Tools = defineTools(
+  Type.String({ pattern: '^(mesh|it|them|(sector|cluster|agent)/(0|[1-9][0-9]{0,6})|class/[A-F])$' }),
+);
 
-const READS: Readonly<Record<ReadCall['tool'], TObject>> = {
-  status: tool('Show the health of the mesh, or of sectors, clusters or agents.', { targets }),
-  stuck: tool('Show what busy agents are waiting for.', { targets: Type.Optional(targets) }),
-  slowest: tool('List the slowest agents of the mesh.', {}),
-  conflicts: tool('List open conflicts, of the mesh or of single agents.', { targets }),
-  incidents: tool('List the latest failures.', {}),
-  recent: tool('Summarize recent operations, incidents and conflicts.', { minutes }),
-  jobs: tool('List running and recently finished jobs.', {}),
-  on_call: tool('List the people who are on call.', {}),
-  last_broadcast: tool('Show who received the last broadcast, and who did not.', {}),
-  kpis: tool('Show key figures beside their targets.', {}),
-  daily: tool('Run the daily health check.', {}),
-};
-
-const CHANGES: Readonly<Record<ChangeCall['tool'], TObject>> = {
-  heal: tool('Restart offline agents, reload quarantined ones and close circuit breakers.', scope),
-  freeze: tool('Give agents no new work. Only whole sectors can be excepted.', scope),
-  thaw: tool('End a freeze.', { targets }),
-  route_around: tool('Give agents no work until they are healed.', { targets }),
-  broadcast: tool('Send a message to agents now.', { target: Target, text: Type.String({ minLength: 1 }) }),
-  add: tool('Add agents.', { count: Type.Integer({ minimum: 1, maximum: 1_000_000 }), class: Type.Optional(agentClass) }),
-  exclude: tool('Stop routing a capability to a class of agents.', routing),
-  include: tool('Route an excluded capability to a class again.', routing),
-  cancel_job: tool('Cancel a job.', { job: Type.Integer({ minimum: 1, maximum: Number.MAX_SAFE_INTEGER }) }),
-  calibrate: tool('Measure the latency of all agents again.', {}),
-};
-
-/**
- * The input schema of every tool, by name. A change first becomes a plan that the operator must confirm with "yes". There is
- * deliberately no tool for confirming, so that a model cannot do it.
- */
-export const TOOLS: Readonly<Record<string, TObject>> = { ...READS, ...CHANGES };
+/** The tools of a model. There is deliberately none for confirming a plan, so that a model cannot do it. */
+export const MODEL_TOOLS: Tools = defineTools(
+  Type.String({
+    minLength: 1,
+    maxLength: 200,
+    description:
+      'mesh for all members, the name of a member or agent as the operator wrote it, sector/NAME, cluster/NAME, or class/A to class/F. "it" and "them" refer to the previous answer.',
+  }),
+);
 
 export function isChange(call: Call): call is ChangeCall {
-  return Object.hasOwn(CHANGES, call.tool);
+  return !READS.includes(call.tool);
 }
 
 /** Returns the calls, or what is wrong with the first invalid one. */
-export function checkCalls(calls: readonly unknown[]): readonly Call[] | string {
+export function checkCalls(calls: readonly unknown[], tools: Tools): readonly Call[] | string {
   if (calls.length > CALLS_MAX) return `a sentence can hold at most ${CALLS_MAX} commands, not ${calls.length}`;
   for (const call of calls) {
     const { tool: name, input } = Object(call) as { readonly tool?: unknown; readonly input?: unknown };
-    if (typeof name !== 'string' || !Object.hasOwn(TOOLS, name)) return `there is no command ${JSON.stringify(name)}`;
-    const [isValid, [error]] = schemaLibrary().Errors(TOOLS[name]!, input);
+    if (typeof name !== 'string' || !Object.hasOwn(tools, name)) return `there is no command ${JSON.stringify(name)}`;
+    const [isValid, [error]] = schemaLibrary().Errors(tools[name as Call['tool']], input);
     if (isValid) continue;
     return `invalid arguments for ${name}: ${`${error?.instancePath.slice(1)} ${error?.message}`.trim()}`;
   }
   return calls as readonly Call[];
+}
+
+function defineTools(target: TString): Tools {
+  const targets = Type.Array(target, { minItems: 1, maxItems: TARGETS_MAX });
+  const scope = { targets, except: Type.Optional(targets) };
+  const message = { target, text: Type.String({ minLength: 1 }) };
+  const tool = (description: string, properties: TProperties): TObject =>
+    Type.Object(properties, { additionalProperties: false, description });
+
+  return {
+    status: tool('Show the health of members.', { targets }),
+    slowest: tool('List the slowest members of the mesh.', {}),
+    conflicts: tool('List the open conflicts of members.', { targets }),
+    incidents: tool('List what is wrong in the mesh.', {}),
+    heal: tool('End the quarantine of members and close their circuit breakers.', scope),
+    freeze: tool('Quarantine members, so that they get no new work until they are healed.', scope),
+    thaw: tool('End a freeze.', { targets }),
+    route_around: tool('Give members no work until they are healed.', { targets }),
+    broadcast: tool('Send a message to members now.', message),
+    ask: tool('Ask members a question.', message),
+    delegate: tool('Give a task to the best-suited member of the target.', message),
+  };
 }

@@ -3,7 +3,7 @@
  * rules.ts recognizes), a connector such as "and then", or a courtesy such as "please". Anything else rejects the whole sentence,
  * so a negation, a condition or an unknown qualifier is never dropped.
  */
-import { type Call, checkCalls, isChange } from './calls.ts';
+import { type Call, checkCalls, GRAMMAR_TOOLS, isChange } from './calls.ts';
 import { matchClause, matchUnquoted } from './rules.ts';
 
 /**
@@ -16,7 +16,7 @@ export type Reading =
   | { readonly kind: 'yes' | 'calls'; readonly calls: readonly Call[] }
   | { readonly kind: 'refused'; readonly why: string };
 
-const LENGTH_MAX = 2_000;
+export const LENGTH_MAX = 2_000;
 const AGREE = '(?:do it|do that|go ahead|go on|please do|confirm(?:ed)?|yes|yeah|yep|sure|ok|okay)';
 const YES = new RegExp(`^(?:please )?${AGREE}(?:[,.!]? (?:${AGREE}|please|now|for now|thanks))*(?:$|[,.!]? (?:and )?)`, 'i');
 const NO =
@@ -35,7 +35,7 @@ const QUALIFIER =
 const REASONS: readonly (readonly [RegExp, string])[] = [
   [/\b(?:tell|inform|notify|announce|broadcast) (?!me\b)/i, 'name one target, and put the message in quotation marks'],
   [/\b(?:if|unless|when|once|until|after|before|tomorrow|later|(?:at|in|for) \d+)\b/i, 'conditions and times are not supported'],
-  [/\b(?:except|but|other than|apart from|excluding)\b/i, 'an exception works only for freeze and heal, and names sectors'],
+  [/\b(?:except|but|other than|apart from|excluding)\b/i, 'an exception works only for freeze and heal'],
   [/\b(?:not|never|no)\b|n['\u2019]t\b/i, 'say what to do, without a negation'],
 ];
 
@@ -56,7 +56,7 @@ export function parseSentence(sentence: string): Reading {
   if (isQuestion && found.some(isChange) && !POLITE_QUESTION.test(text)) {
     return { kind: 'refused', why: 'a question changes nothing; say it as an order' };
   }
-  const calls = checkCalls(found);
+  const calls = checkCalls(found, GRAMMAR_TOOLS);
   if (typeof calls === 'string') return { kind: 'refused', why: calls };
   return { kind: yes === undefined ? 'calls' : 'yes', calls };
 }
@@ -94,16 +94,16 @@ const NEAREST: readonly (readonly [RegExp, string])[] = [
   [/\bask\b/, 'skein ask "QUESTION"'],
   [/\b(?:delegate|assign)/, 'skein delegate "TASK"'],
   [/\bfreez/, 'skein mesh freeze TARGET'],
-  [/\b(?:halt|paus|stop|suspend)/, 'skein halt TARGET'],
-  [/\b(?:shut|stop.*mesh)/, 'skein mesh down'],
+  [/\b(?:halt|paus|stop|suspend|shut|kill)/, 'skein halt fleet/NAME'],
   [/\b(?:thaw|unfreez|resum|continu)/, 'skein mesh thaw TARGET'],
   [/\b(?:heal|fix|repair|restart|reboot|restor)/, 'skein heal TARGET'],
-  [/\b(?:kill|destroy|terminate)/, 'skein mesh kill TARGET'],
-  [/\b(?:add|scale|grow)/, 'skein mesh add COUNT [--class A..F]'],
-  [/\bon.call/, 'skein mesh on-call NAME HOURS'],
-  [/\bjob/, 'skein mesh jobs'],
+  [/\b(?:exclud|includ)/, 'skein help mesh'],
+  [/\b(?:re)?calibrat/, 'skein mesh calibrate'],
+  [/\b(?:kpi|key figure)/, 'skein mesh kpis'],
+  [/\bdaily/, 'skein mesh daily'],
+  [/\b(?:stuck|waiting|busy|running)/, 'skein top'],
   [/\bconflict/, 'skein mesh conflicts'],
-  [/\b(?:incident|fail|crash)/, 'skein mesh incidents'],
+  [/\b(?:incident|fail|crash|happen)/, 'skein mesh incidents'],
   [/\b(?:status|show|what|how|why)/, 'skein status TARGET'],
 ];
 

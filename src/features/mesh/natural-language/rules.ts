@@ -6,7 +6,7 @@ import type { Call, Scope } from './calls.ts';
 import { TARGETS, targetsIn } from './targets.ts';
 
 type Groups = Readonly<Record<string, string | undefined>>;
-type Broadcast = Extract<Call, { tool: 'broadcast' }>;
+type Broadcast = Extract<Call, { input: { text: string } }>;
 type Rule = readonly [pattern: RegExp, call: (groups: Groups) => Call];
 
 /** Captures a phrase that selects agents, such as "sectors 1 to 3", in the group `t`. `targetsIn` turns it into target names. */
@@ -20,10 +20,6 @@ const IS = "(?:'s| is|'re| are)";
 const ANY = `(?:${SHOW} |what${IS} |(?:are there |do we have )?any )?(?:the |all (?:the )?)?`;
 const HEALTH = '(?:ok|okay|alright|all right|well|fine|healthy|up|down|frozen|paused|slow|running|working|active|offline)';
 const DOWN = '(?:offline|failed|dead|crashed|lost)';
-const CLASS = 'class[\\s/-](?<class>[a-f])';
-const CAPABILITY = '(?<capability>[a-z][\\w-]*)(?: routing| work)?';
-const PERIOD = '(?:the )?(?:last|past) (?:(?<n>\\d+) )?(?<unit>minute|hour|day|week)s?';
-const MINUTES: Readonly<Record<string, number>> = { minute: 1, hour: 60, day: 1_440, week: 10_080 };
 /** Captures a quoted message in the group `a`, `b` or `c`, depending on the kind of quotation marks. */
 const QUOTED = `(?:"(?<a>[^"]+)"|\u201c(?<b>[^\u201d]+)\u201d|\\x27(?<c>[^\\x27]+)\\x27)`;
 /** "Tell X" captures the recipients in the group `t`, and "let X know" in the group `u`. */
@@ -51,10 +47,6 @@ const scope = (groups: Groups): Scope => ({
   targets: targets(groups),
   ...(groups['except'] === undefined ? {} : { except: targetsIn(groups['except']) }),
 });
-const routing = (groups: Groups): { class: string; capability: string } => ({
-  class: groups['class']!.toUpperCase(),
-  capability: groups['capability']!,
-});
 
 function broadcast({ t, u }: Groups, text: string): Broadcast {
   // A broadcast takes one target, because an agent in two targets would get the message twice. Several targets are therefore
@@ -77,15 +69,6 @@ const RULES: readonly Rule[] = [
     ],
     (groups) => ({ tool: 'status', input: { targets: targets(groups) } }),
   ),
-  ...rules(
-    [
-      `(?:${SHOW} )?what${IS} ${T} (?:stuck on|waiting (?:for|on)|busy with|working on)`,
-      `${SHOW} what ${T}${IS} (?:stuck on|waiting (?:for|on)|busy with|working on)`,
-      `(?:why )?(?:is|are) ${T} (?:stuck|hanging|busy)`,
-      `(?:(?:${SHOW} )?(?:who|what|which agents)${IS}|is any(?:thing|one|body)) (?:stuck|hanging|waiting|busy)${IN}`,
-    ],
-    (groups) => ({ tool: 'stuck', input: groups['t'] === undefined ? {} : { targets: targets(groups) } }),
-  ),
   ...rules([`(?:who|what|which agents)${IS} (?:the )?slow(?:est)?`, `${ANY}slow(?:est)? agents`], () => ({
     tool: 'slowest',
     input: {},
@@ -102,26 +85,6 @@ const RULES: readonly Rule[] = [
     () => ({ tool: 'incidents', input: {} }),
   ),
   ...rules(
-    [`(?:(?:${SHOW} )?what (?:has )?(?:happened|went wrong) (?:in|during|over)|${SHOW}|summari[sz]e) ${PERIOD}`],
-    ({ n = '1', unit }) => ({ tool: 'recent', input: { minutes: Number(n) * MINUTES[unit!.toLowerCase()]! } }),
-  ),
-  ...rules(
-    [
-      `${ANY}(?:running |open |current )?jobs`,
-      `(?:what|which|how many) jobs are (?:running|open|there)|are (?:there )?any jobs running|what${IS} running`,
-    ],
-    () => ({ tool: 'jobs', input: {} }),
-  ),
-  ...rules([`(?:${SHOW} )?who${IS} on[\\s-]call|is any(?:one|body) on[\\s-]call`], () => ({ tool: 'on_call', input: {} })),
-  ...rules(
-    [
-      `(?:(?:who|which agents|how many(?: agents)?) (?:got|received|missed|did(?: not|n't) (?:get|receive))|did every(?:one|body) (?:get|receive)|what was|${SHOW}) the (?:last|latest) broadcast`,
-    ],
-    () => ({ tool: 'last_broadcast', input: {} }),
-  ),
-  ...rules([`${ANY}(?:kpis|key figures)`], () => ({ tool: 'kpis', input: {} })),
-  ...rules([`(?:${SHOW} |run )?(?:the )?daily (?:health )?(?:check|report)`], () => ({ tool: 'daily', input: {} })),
-  ...rules(
     [
       `(?:heal|fix|repair|restore) ${T}${EXCEPT}`,
       `bring ${T} back(?: up| online)?`,
@@ -130,7 +93,7 @@ const RULES: readonly Rule[] = [
     ],
     (groups) => ({ tool: 'heal', input: scope(groups) }),
   ),
-  // "Stop the mesh" is not accepted as a freeze, because it more likely means `skein mesh down`.
+  // "Stop the mesh" is not accepted as a freeze, because it more likely means `skein halt`.
   ...rules([`(?:freeze|pause|suspend|stop(?! (?:the )?(?:whole |entire )?mesh)) ${T}${EXCEPT}`], (groups) => ({
     tool: 'freeze',
     input: scope(groups),
@@ -146,26 +109,6 @@ const RULES: readonly Rule[] = [
   ...rules([`${TELL}(?: that)?[:,]? ${QUOTED}`, `(?:broadcast|announce):? ${QUOTED}(?: to ${T})?`], (groups) =>
     broadcast(groups, groups['a'] ?? groups['b'] ?? groups['c']!),
   ),
-  ...rules(
-    [
-      `add (?<n>\\d+|\\d{1,3}(?:,\\d{3})+|an|one)(?: more| new)?(?: ${CLASS})? agents?(?: to the mesh)?`,
-      `add (?<n>\\d+|\\d{1,3}(?:,\\d{3})+|an|one)(?: more| new)? agents? (?:of|in) ${CLASS}`,
-    ],
-    ({ n, class: letter }) => ({
-      tool: 'add',
-      input: {
-        count: /^\d/.test(n!) ? Number(n!.replaceAll(',', '')) : 1,
-        ...(letter === undefined ? {} : { class: letter.toUpperCase() }),
-      },
-    }),
-  ),
-  ...rules([`exclude ${CLASS}(?: agents)? from ${CAPABILITY}`], (groups) => ({ tool: 'exclude', input: routing(groups) })),
-  ...rules([`include ${CLASS}(?: agents)? in ${CAPABILITY}(?: again)?`], (groups) => ({
-    tool: 'include',
-    input: routing(groups),
-  })),
-  ...rules(['(?:cancel|stop) job #?(?<n>\\d+)'], ({ n }) => ({ tool: 'cancel_job', input: { job: Number(n) } })),
-  ...rules(['(?:re)?calibrate (?:the mesh|everything|all agents)'], () => ({ tool: 'calibrate', input: {} })),
 ];
 
 export function matchClause(clause: string): Call | null {

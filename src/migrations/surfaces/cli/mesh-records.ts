@@ -2,7 +2,7 @@
 import { hash } from 'node:crypto';
 import { closeSync, openSync, readFileSync, readSync, statSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
-import type { StoredWrite } from '../../../core/ports/index.ts';
+import { type StoredWrite, StoreError } from '../../../core/ports/index.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import { readStore } from '../../../runtime/embedded/index.ts';
 
@@ -56,7 +56,12 @@ export interface MeshRecords {
 }
 
 export function readMeshStore(path: string): MeshRecords {
-  return parseRecords(readStore(path).records);
+  try {
+    return parseRecords(readStore(path).records);
+  } catch (error) {
+    if (!(error instanceof StoreError)) throw error;
+    throw new ProblemError({ kind: 'refused', what: error.message, next: 'skein verify --all' });
+  }
 }
 
 export function isMeshBackup(file: string): boolean {

@@ -2,7 +2,6 @@
 import { resolve } from 'node:path';
 import { plural } from '../../../core/kernel/plural.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
-import { StoreError } from '../../../core/ports/index.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import { printFindings } from '../../../surfaces/cli/mesh/findings.ts';
 import type { Parsed } from '../../../surfaces/shared/flags.ts';
@@ -60,7 +59,7 @@ export function noteUnfinishedJobs(flags: Parsed, surface: Surface): void {
       const what = `the standalone ${name} left ${plural(open.length, 'job')} unfinished`;
       surface.stderr.write(`note: ${what}, which nothing will continue: skein mesh incidents ${name}\n`);
     } catch (error) {
-      if (!(error instanceof StoreError)) throw error;
+      if (!(error instanceof ProblemError)) throw error;
       surface.stderr.write(`note: the standalone ${name} cannot be read: skein verify ${name}\n`);
     }
   }
@@ -94,7 +93,8 @@ async function selectSources(
 
   const { hasFleet } = await import('../../../surfaces/cli/mesh/members.ts');
   if (stores.size > 0 && (await hasFleet(flags, surface))) {
-    for (const name of stores.keys()) surface.stderr.write(`note: for those of the standalone mesh: skein mesh ${command} ${name}\n`);
+    for (const name of stores.keys())
+      surface.stderr.write(`note: for those of the standalone mesh: skein mesh ${command} ${name}\n`);
     return [];
   }
   return [...stores].map(([name, path]) => [name, readMeshStore(path)]);
@@ -113,7 +113,11 @@ function listConflicts(records: MeshRecords, flags: Parsed, now: number): Listin
   );
 
   const open = conflicts.filter(({ settled }) => settled === null);
-  return { title: `${plural(conflicts.length, 'conflict')}, ${open.length} open`, lines: conflicts.map(formatConflict), data: { conflicts } };
+  return {
+    title: `${plural(conflicts.length, 'conflict')}, ${open.length} open`,
+    lines: conflicts.map(formatConflict),
+    data: { conflicts },
+  };
 }
 
 function formatConflict({ at, agent, type, expected, received, settled }: StoredConflict): string {
@@ -126,7 +130,9 @@ function listIncidents({ incidents, jobs, interrupted }: MeshRecords): Listing {
   const lines = [
     ...unfinished.map(({ at, job, capability, text }) => `${iso(at)}  job ${job} (${capability}) is unfinished: ${text}`),
     ...interrupted.map((operation) => `the operation ${operation} was interrupted: some agents may have committed it`),
-    ...incidents.map(({ at, where, failure, agents, done }) => `${iso(at)}  ${where}, ${failure}, ${plural(agents, 'agent')}: ${done}`),
+    ...incidents.map(
+      ({ at, where, failure, agents, done }) => `${iso(at)}  ${where}, ${failure}, ${plural(agents, 'agent')}: ${done}`,
+    ),
   ];
   const title = `${plural(incidents.length, 'incident')}, ${plural(unfinished.length, 'unfinished job')}`;
   return { title, lines, data: { incidents, jobs, interrupted } };

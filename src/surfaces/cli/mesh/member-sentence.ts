@@ -7,9 +7,10 @@ import { join } from 'node:path';
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import { createMeshClient } from '../../../features/fleet/client/connect.ts';
 import { gatherThrough } from '../../../features/fleet/mesh/gather/gather-client.ts';
-import { answerSentence, type MeshConversation } from '../../../features/fleet/mesh/sentences.ts';
+import { answerSentence, type MeshConversation, type TextChange } from '../../../features/fleet/mesh/sentences.ts';
+import type { Reading } from '../../../features/mesh/natural-language/grammar.ts';
 import { createStateDirectory } from '../../../platform/index.ts';
-import { ProblemError, unwrap } from '../../../platform/problem.ts';
+import { unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { resolveHome } from '../../shared/home.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
@@ -30,18 +31,19 @@ export function sendSentence(text: string, flags: Parsed, surface: Surface): Pro
     const fleetKey = sha256Hex(JSON.stringify([fleet, unwrap(readClusterAddress(flags, surface))?.store])).slice(0, 8);
     const file = join(home, `mesh-conversation-${fleetKey}.json`);
     const before = takeConversation(file, surface.now());
-    if ((flags.text('model') ?? 'none') !== 'none') {
-      throw new ProblemError({ kind: 'usage', what: '--model works only in a standalone mesh', next: 'skein help mesh' });
-    }
+    const model = flags.text('model') ?? (surface.env['SKEIN_MESH_MODEL'] || 'none');
     createStateDirectory(home);
     const gather = gatherThrough(connection, announcePeople(surface));
     const mesh = createMeshClient(connection, gather);
     const exits: ExitCode[] = [];
-    const answering = answerSentence(mesh, text, before, async ({ method, text: sent, names, sample }) => {
+    const send = async ({ method, text: sent, names, sample }: TextChange): Promise<readonly string[]> => {
       const { exit, lines } = await runVerb(mesh, method, sent, { ...(names && { members: names }), ...(sample && { sample }) });
       exits.push(exit);
       return lines;
-    });
+    };
+    const translate = async (sentence: string): Promise<Reading> =>
+      (await import('./sentence-model.ts')).translateSentence(sentence, model, connection, surface);
+    const answering = answerSentence(mesh, text, before, send, model === 'none' ? undefined : translate);
     await Promise.allSettled([answering]);
     await gather.idle();
     const { says, ...after } = await answering;
