@@ -12,11 +12,13 @@ import type { Coordinator, MemberConflict, MemberInfo } from '../../mesh/core/in
 import { MESH_AGENT } from '../engine/core/plan.ts';
 import { deriveMessageId } from '../engine/client/send-options.ts';
 import { Escalation, type EscalatedConflict, type ReportedConflict, Resolve } from '../engine/definition/conflict-contracts.ts';
+import { operationCaller } from '../names.ts';
 import type { FleetDefinition } from '../types.ts';
 import { recordConflicts } from './conflict-records.ts';
 import type { HandlerOperation } from './handler-methods.ts';
 import { AGENT_LABEL } from './members/member-info.ts';
 import type { MeshNode } from './node.ts';
+import { RESOLUTION_PREFIX } from './stored-reasons.ts';
 
 const BATCH_MS = 50;
 const POLL_MS = 1_000;
@@ -122,7 +124,7 @@ export class Conflicts {
     for (const group of Map.groupBy(due, (one) => `${moved.has(one.member)} ${causeKey(one)}`).values()) {
       const { member: first, type, operation, action = '' } = group[0]!;
       const payload = { type, strategy: STRATEGY[type], action, operation };
-      const id = `skein-resolve/${randomUUID()}`;
+      const id = RESOLUTION_PREFIX + randomUUID();
       const veto = guard.createVeto({ id, type: Resolve.type, payload });
       const allowed = group.filter(({ member }) => veto(able.get(member)?.labels[AGENT_LABEL] ?? member) === null);
       if (allowed.length > 0 && !this.#isStopped) void this.#resolve(id, payload, allowed, !moved.has(first));
@@ -145,7 +147,9 @@ export class Conflicts {
       await this.#release(isResolved, payload.strategy);
       for (const attempts of byMember.values()) attempts.retryAt = clock() + backoffMs(attempts.count++, POLL_MS, ERROR_WAIT_MS);
       const failed = members.find(({ outcome }) => outcome !== 'committed');
-      if (failed !== undefined) this.#warn(`${failed.name} did not resolve its conflict: see the result of the operation ${id}`);
+      if (failed === undefined) return;
+      const reason = operationCaller(payload.operation) === null ? failed.reason : 'the reason may quote a user, and is withheld';
+      this.#warn(`${failed.name} did not resolve its conflict (${failed.outcome}): ${reason}`);
     } catch (error) {
       this.#warn(`the conflict of ${conflicts[0]!.member} cannot be resolved yet: ${errorMessage(error)}`);
       for (const attempts of byMember.values()) attempts.retryAt = clock() + ERROR_WAIT_MS;

@@ -6,6 +6,8 @@ import { isDeepStrictEqual } from 'node:util';
 import type { OperationRecords } from '../../mesh/core/index.ts';
 import { operationCaller } from '../names.ts';
 
+/** Begins the id of an action that resolves conflicts. They may come from a handler's action, so its reasons are withheld too. */
+export const RESOLUTION_PREFIX = 'skein-resolve/';
 const WITHHELD = 'the reason was not stored, because it may quote a user';
 
 /**
@@ -29,7 +31,8 @@ export async function storeWithoutReasons(
   store: (records: OperationRecords) => Promise<OperationRecords>,
 ): Promise<OperationRecords> {
   const { result } = records;
-  if (result === undefined || operationCaller(id) === null) return store(records);
+  const mayQuoteUser = operationCaller(id) !== null || id.startsWith(RESOLUTION_PREFIX);
+  if (result === undefined || !mayQuoteUser) return store(records);
   const members = result.members.map((one) =>
     (one.reason ?? result.reason) === result.reason ? one : { ...one, reason: WITHHELD },
   );

@@ -1,6 +1,8 @@
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { agent, Escalation, fleet, person, Resolve } from '../../../../src/entry/index.ts';
+import { agent, defineContract, Escalation, fleet, person, Resolve, Type } from '../../../../src/entry/index.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
 import { opened } from '../running-fleets.ts';
 import { names, quarantined, repairable } from './conflicts.ts';
@@ -150,6 +152,27 @@ describe('an open conflict', { timeout: 120_000 }, () => {
     expect(attempts).toBe(3);
     expect(asked).toEqual(['gateway.2']);
     expect(await quarantined(app)).toEqual(['gateway.2']);
+  });
+
+  it("leaves none of a user's data behind after their erasure", async () => {
+    const Order = defineContract('order', Type.Object({ who: Type.String(), note: Type.String() }), { user: 'who' });
+    let note;
+    const prepare = (_, ctx) => (ctx.type === Switch.type ? ctx.conflict(note) : Promise.reject(new Error(note)));
+    const clerk = agent('clerk', { inputs: [Order] }, async (order, ctx) => {
+      note = order.note;
+      await ctx.act(Switch, { version: 1 });
+    });
+    const events = [];
+    const definition = edge(gateway({ prepare, commit() {} }), clerk, person('oncall'));
+    const app = await open(definition, { onEvent: (event) => events.push(event) });
+    await app.send(Order, { who: 'ann', note: 'lives-on-elm-street' });
+    await questions(await serve(app));
+    await app.forgetUser('ann');
+    await app.close();
+
+    expect(JSON.stringify(events)).not.toContain(note);
+    const files = readdirSync(app.home, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
+    expect(files.filter(({ parentPath, name }) => readFileSync(join(parentPath, name)).includes(note))).toEqual([]);
   });
 
   it('is escalated at once if it is critical, and otherwise at its deadline', async () => {
