@@ -1,5 +1,6 @@
 /** The examples of the reference for operating a mesh, and the exit codes that it promises. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
+import { calls, endpoint } from '../features/run/model-agent/endpoint.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
 
@@ -108,5 +109,21 @@ test('a human member answers a vote over the HTTP API', async () => {
       .agreed.map(({ member }) => member)
       .toSorted(),
   ).toEqual(['reviewer', 'rules']);
+  await fleet.stop();
+}, 300_000);
+
+test('a sentence asks a member, through the grammar and through a model', async () => {
+  const model = await endpoint(calls(['ask', { target: 'west', text: 'How long is this?' }]));
+  onTestFinished(() => model.close());
+  const blocks = blocksOf('docs/reference/mesh-operations.md');
+  const project = scratchProject({ files: blocks, env: { SKEIN_MODEL_BASE_URL: model.url } });
+  const fleet = project.start('skein up desk.ts');
+  await fleet.waitFor(/"started"/);
+  const lastAnswer = async (heading) => documentsOf((await project.run(blockOf(blocks, { heading }))).stdout).at(-1).says;
+
+  expect(await lastAnswer('Sentences')).toContain('  east: 4 words');
+  expect(model.sent).toEqual([]);
+  expect(await lastAnswer('With a model')).toContain('  west: 4 words');
+  expect(model.sent).toHaveLength(1);
   await fleet.stop();
 }, 300_000);

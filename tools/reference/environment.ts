@@ -32,9 +32,9 @@ export const SECTIONS: readonly Section[] = [
     variables: [
       ['SKEIN_AGENT', 'The agent to use when there is no `--agent`', 'none'],
       ['SKEIN_MAX_MINUTES', 'Time limit of a session in minutes', 'none for a task list, 10 for goals'],
-      ['SKEIN_MAX_AGENTS', 'Maximum number of concurrent agents; also read by `skein mesh up`', 'by cores and memory'],
+      ['SKEIN_MAX_AGENTS', 'Maximum number of concurrent agents', 'by cores and memory'],
       ['SKEIN_MAX_ATTEMPTS', 'Failed attempts after which a task is left open', '3'],
-      ['SKEIN_MAX_COST', 'Budget of a run in USD; also read by `skein mesh up`', '20, counting known costs only'],
+      ['SKEIN_MAX_COST', 'Budget of a run in USD', '20, counting known costs only'],
       ['SKEIN_MAX_COST_DAY', "Budget of all the repository's runs per 24 hours in USD", 'no limit'],
       ['SKEIN_AGENT_MEMORY', '`off` keeps coding agents from [sharing memory](../reference/memory-usage.md#coding-agents)', 'on'],
       ['SKEIN_FAIL_ON', '`open` has the effect of `--fail-on open`'],
@@ -266,14 +266,6 @@ export const SECTIONS: readonly Section[] = [
       ['SKEIN_JUDGE_FILE', "Path of a judge's JSON input"],
       ['SKEIN_SERVICE_<NAME>', "Path of the Unix socket of a goal's service; set for probes, agents, judges and checks"],
       ['SKEIN_SERVICE_TYPES', 'The same for the compiler service of `--goal types`'],
-    ],
-  },
-  {
-    title: 'Set for mesh notifications',
-    introduction: 'For the command given to `skein mesh up --tell`.',
-    variables: [
-      ['SKEIN_PERSON', 'The name of the person on call'],
-      ['SKEIN_JOB', 'The job number, for `skein mesh answer`'],
     ],
   },
 ];

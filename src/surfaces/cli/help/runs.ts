@@ -123,13 +123,13 @@ export const RUNNING: Commands = {
     load: async () => (await import('../run/commands/plan.ts')).planCommand,
   },
   status: {
-    usage: '[run | fleet | host/REALM/NAME | mesh | sector/N | cluster/N | agent/N]',
+    usage: '[run | fleet | host/REALM/NAME | mesh | sector/NAME | cluster/NAME | agent/NAME]',
     argumentsMax: 1,
     summary: 'Show runs, fleets, shards and memories, and what needs attention',
     description: [
       'Without an argument, shows the tasks of all runs that need you, the newest run, and every fleet, flow, shard and memory of the state directory, running or stopped, with the halts, waiting approvals, dead letters and exhausted budgets. For a run it shows the tasks, processes, memory, disk use and cost. It ends with what runs and fleets have spent today and in the last 7 days.',
       'In the home of a cluster node, or with `--store`, shows the nodes, partitions, queues, halts and budgets of the cluster.',
-      'With `mesh`, a sector, a cluster or an agent number, shows the health of that part of the running mesh. If only a fleet is running, `mesh` lists its members.',
+      'With `mesh`, or a sector, cluster or agent of it, lists those members of the running fleet.',
     ],
     flags: {
       spending: {
@@ -148,7 +148,7 @@ export const RUNNING: Commands = {
     examples: [
       ['skein status', 'Show everything here'],
       ['skein status support --home /srv/app/.skein', 'Show one fleet of a service'],
-      ['skein status sector/7', 'Show one sector of the mesh'],
+      ['skein status mesh', 'List the members of the running fleet'],
     ],
     guide: 'guides/run.md',
     load: async () => (await import('../run/commands/status.ts')).statusCommand,

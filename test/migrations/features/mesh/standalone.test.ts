@@ -5,6 +5,7 @@ import { expect, it } from 'vitest';
 import { agent, defineContract, fleet, Type } from '../../../../src/entry/index.ts';
 import { runCli } from '../../../features/fleet/places.ts';
 import { opened } from '../../../features/fleet/running-fleets.ts';
+import { blockOf, blocksOf, scratchProject } from '../../../manual/examples.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 import { restoreFixture } from '../stored-files.ts';
 
@@ -97,4 +98,13 @@ it('says how to read a file of skein mesh backup, and refuses a damaged one', as
 
   writeFileSync(join(cwd, 'cut.backup'), readFileSync(join(cwd, 'mesh.backup')).subarray(0, -1));
   expect((await skein('mesh', 'conflicts', 'cut.backup')).what).toContain('checksum does not match');
+});
+
+it("runs the changelog's program beside the stored mesh", { timeout: 120_000 }, async () => {
+  const project = scratchProject();
+  restoreFixture(new URL('fixtures/0.7.0.json.br', import.meta.url), project.directory);
+  const { code, stdout, stderr } = await project.run(blockOf(blocksOf('CHANGELOG.md#the-standalone-mesh'), { file: 'after.ts' }));
+
+  expect(code, stderr).toBe(0);
+  expect(stdout).toBe('market closed\ndone: summarise the day\n');
 });
