@@ -3,7 +3,6 @@ import { expect, onTestFinished, test } from 'vitest';
 import { calls, endpoint } from '../features/run/model-agent/endpoint.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-
 const MEMBERS = `
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
 

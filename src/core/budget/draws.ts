@@ -6,7 +6,7 @@ import { AGENT_FORMATS } from '../protocol/runs/run-options.ts';
 import { costLimit } from './cost-limit.ts';
 
 /**
- * The party that the limits apply to: a run, or the agent programs of a mesh. `used` has each agent's cost and tokens so far, and
+ * The run that the limits apply to. `used` has each agent's cost and tokens so far, and
  * `spent` is the total cost. Neither includes running attempts.
  */
 export interface Spender extends Pick<work.RunRecord, 'used' | 'spent'> {

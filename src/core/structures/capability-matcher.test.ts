@@ -58,26 +58,8 @@ describe('the capability matcher', () => {
           .slice(0, query.limit);
         const costs = agents.map(({ cost }) => cost);
         expect(matcher.match(query, costs)).toEqual(expected);
-        const left = matcher.explainNoMatch(query).at(-1)!.leftWithAllBefore;
-        expect(left).toBe(agents.filter(fits).length);
       }),
     );
-  });
-
-  it('reports which requirement eliminated the last candidates', () => {
-    const matcher = new CapabilityMatcher(3);
-    matcher.describe(0, [{ capability: 'gpu', level: 2 }], { sector: 'eu' });
-    matcher.describe(1, [{ capability: 'gpu', level: 5 }], { sector: 'us' });
-    matcher.describe(2, [{ capability: 'plan' }], { sector: 'eu' });
-    const query = { needs: [{ capability: 'gpu', level: 3 }], attributes: { sector: 'eu' }, limit: 1 };
-    expect(matcher.match(query)).toEqual([]);
-    expect(matcher.explainNoMatch(query)).toEqual([
-      { term: 'gpu >= 3', have: 1, leftWithAllBefore: 1 },
-      { term: '"sector" = "eu"', have: 2, leftWithAllBefore: 0 },
-      { term: 'available', have: 3, leftWithAllBefore: 0 },
-    ]);
-    matcher.setAvailable(0, false);
-    expect(matcher.explainNoMatch(query).at(-1)).toMatchObject({ term: 'available', have: 2 });
   });
 
   it('rejects a new capability at the limit of distinct capabilities, until others are removed', () => {

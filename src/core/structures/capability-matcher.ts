@@ -22,9 +22,6 @@ export interface MatchQuery {
   readonly limit: number;
 }
 
-/** Explains an empty match with one row for each term, such as `gpu >= 2`, `class = edge` or `available`. See `explainNoMatch`. */
-export type NoMatch = readonly { readonly term: string; readonly have: number; readonly leftWithAllBefore: number }[];
-
 export const LEVELS_MAX = 8;
 // 15 MB of bitsets for 30,000 agents; an attribute with a unique value for each agent would exceed it.
 export const TERMS_MAX = 4_096;
@@ -122,19 +119,6 @@ export class CapabilityMatcher {
     return best.map(({ agent }) => agent);
   }
 
-  /**
-   * For each required term, counts the agents that satisfy it (`have`) and those that also satisfy all earlier terms
-   * (`leftWithAllBefore`). The first row whose `leftWithAllBefore` is 0 shows which combination no agent has.
-   */
-  explainNoMatch(query: MatchQuery): NoMatch {
-    const left = new Int32Array(this.#wordCount).fill(-1);
-    return [...this.#requiredTerms(query), 'available'].map((term) => {
-      const bits = term === 'available' ? this.#available : this.#bitsetFor(term);
-      for (let word = 0; word < this.#wordCount; word++) left[word]! &= bits[word]!;
-      return { term, have: countBits(bits), leftWithAllBefore: countBits(left) };
-    });
-  }
-
   #requiredTerms({ needs, attributes = {} }: MatchQuery): string[] {
     return [...needs.map(levelTerm), ...Object.entries(attributes).map(([name, value]) => attributeTerm(name, value))];
   }
@@ -160,10 +144,4 @@ function attributeTerm(name: string, value: string): string {
 
 function checkLevel(level: number): void {
   assert(Number.isInteger(level) && level >= 1 && level <= LEVELS_MAX, `level ${level}: 1 to ${LEVELS_MAX}`);
-}
-
-function countBits(words: Int32Array): number {
-  let count = 0;
-  for (let word of words) for (; word !== 0; word &= word - 1) count += 1;
-  return count;
 }

@@ -117,11 +117,11 @@ export class Meter {
     };
   }
 
-  /** The limit under which a run would have refused the agent, had it known that its model has no price. A mesh refuses none. */
+  /** The limit under which a run would have refused the agent, had it known that its model has no price. */
   #unenforceableLimit({ name, usage, attemptPrice }: work.AgentSpec, own: work.Allowance): work.Over | null {
     const { costMax, day } = this.#limits;
     const max = costMax ?? (day?.from === 'default' ? null : day?.max) ?? own.cost ?? this.eachAllowance.cost;
-    const needsPrice = this.#run !== 'mesh' && attemptPrice === null && AGENT_FORMATS[usage].costReport === 'never';
+    const needsPrice = attemptPrice === null && AGENT_FORMATS[usage].costReport === 'never';
     return needsPrice && max !== undefined ? { scope: 'agent', who: name, what: 'cost', used: 0, max, isUnpriced: true } : null;
   }
 }

@@ -96,7 +96,9 @@ it('without a mesh or shards, the hints of skein shards and of the MCP status le
   const home = join(cwd, '.skein');
   const idle = defineAgent('idle', { inputs: [defineContract('job', Type.Object({}))] }, () => {});
   await opened(fleet({ name: 'app', agents: [idle] }), { home });
-  await expect(meshStatusDocument({ cwd, env: {}, home }, 'sector/3')).rejects.toMatchObject({ problem: { next: 'skein mesh members' } });
+  await expect(meshStatusDocument({ cwd, env: {}, home }, 'sector/3')).rejects.toMatchObject({
+    problem: { next: 'skein mesh members' },
+  });
 });
 
 it('skein cancel does not choose among live runs that have the same task', async () => {

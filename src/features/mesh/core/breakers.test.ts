@@ -1,39 +1,31 @@
 import { expect, test } from 'vitest';
-import { Breakers, isMeshOpen } from './breakers.ts';
-import { Topology } from './topology.ts';
+import { CircuitBreaker } from '../../../core/structures/index.ts';
+import { CLUSTER, isMeshOpen, recordOutcomes, SECTOR } from './breakers.ts';
 
 const SECOND = 1_000;
 
-test("a cluster's breaker opens at 6 failures of 30, and retries after 30 s, then 60 s", () => {
-  const breakers = new Breakers(new Topology());
-  expect(breakers.record(4, 25, 5, 0)).toEqual([]);
-  expect(breakers.record(4, 0, 1, SECOND)).toEqual([]); // 6 of 31 are less than a fifth
-  expect(breakers.record(4, 0, 2, SECOND)).toEqual(['cluster/4']);
-  expect(breakers.cluster(4, 30 * SECOND)).toBe('open');
-  expect(breakers.admitted(4, 30 * SECOND)).toBe(0);
-  expect(breakers.cluster(4, 31 * SECOND)).toBe('half-open');
-  expect(breakers.admitted(4, 31 * SECOND)).toBe(3);
-  expect(breakers.record(4, 0, 1, 32 * SECOND)).toEqual([]); // it was no news
-  expect(breakers.cluster(4, 91 * SECOND)).toBe('open');
-  expect(breakers.cluster(4, 92 * SECOND)).toBe('half-open');
-  breakers.record(4, 3, 0, 93 * SECOND);
-  expect(breakers.admitted(4, 93 * SECOND)).toBe(Infinity);
+test("a cluster's breaker opens at a fifth of failures, and retries after 30 s, then 60 s", () => {
+  const breaker = new CircuitBreaker(CLUSTER);
+  expect(recordOutcomes(breaker, 25, 5, 0)).toBe(false);
+  expect(recordOutcomes(breaker, 0, 1, SECOND)).toBe(false); // 6 of 31 are less than a fifth
+  expect(recordOutcomes(breaker, 0, 2, SECOND)).toBe(true);
+  expect(breaker.state(30 * SECOND)).toBe('open');
+  expect(breaker.state(31 * SECOND)).toBe('half-open');
+  expect(recordOutcomes(breaker, 0, 1, 32 * SECOND)).toBe(false); // it was not closed
+  expect(breaker.state(91 * SECOND)).toBe('open');
+  expect(breaker.state(92 * SECOND)).toBe('half-open');
+  recordOutcomes(breaker, 3, 0, 93 * SECOND);
+  expect(breaker.state(93 * SECOND)).toBe('closed');
 });
 
-test("a cluster's circuit breaker does not count failures of more than a minute ago", () => {
-  const breakers = new Breakers(new Topology());
-  for (let minute = 0; minute < 20; minute++) expect(breakers.record(4, 25, 5, minute * 65 * SECOND)).toEqual([]);
+test("a cluster's breaker does not count failures of more than a minute ago", () => {
+  const breaker = new CircuitBreaker(CLUSTER);
+  for (let minute = 0; minute < 20; minute++) expect(recordOutcomes(breaker, 25, 5, minute * 65 * SECOND)).toBe(false);
 });
 
-test("a sector's breaker opens at 51 failures of 300 and blocks new work for all its clusters", () => {
-  const topology = new Topology();
-  const breakers = new Breakers(topology);
-  const clusters = topology.clustersOf(7);
-  for (const cluster of clusters.slice(1)) expect(breakers.record(cluster, 25, 5, 0)).toEqual([]);
-  expect(breakers.record(clusters[0]!, 24, 6, 0)).toContain('sector/7');
-  const isRoutable = breakers.routable(SECOND);
-  expect(isRoutable(topology.members(clusters[9]!)[0]!)).toBe(false);
-  expect(isRoutable(topology.members(topology.clustersOf(8)[0]!)[0]!)).toBe(true);
+test("a sector's breaker opens at 51 failures of 300", () => {
+  expect(recordOutcomes(new CircuitBreaker(SECTOR), 250, 50, 0)).toBe(false);
+  expect(recordOutcomes(new CircuitBreaker(SECTOR), 249, 51, 0)).toBe(true);
 });
 
 test("the mesh's breaker opens when over a tenth of its sectors are open, but never for just one", () => {

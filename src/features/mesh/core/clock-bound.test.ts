@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { BOUND_MIN_MS, ClockBound } from './clock-bound.ts';
+import { ClockBound } from './clock-bound.ts';
 
 const exchange = (at: number, forward: number, reverse: number, offset: number, held = 1) => ({
   sent: at,
@@ -52,15 +52,4 @@ test('detects a clock jump and discards earlier samples', () => {
   expect(clock.at(5_011)!.offsetMs).toBeCloseTo(3_600_000);
   expect(clock.addExchange({ sent: 10, received: 10, answered: 30, returned: 20 })).toBe('impossible');
   expect(clock.addExchange({ sent: 10, received: Number.NaN, answered: 30, returned: 20 })).toBe('impossible');
-});
-
-test('an agent that claims zero clock error gets the minimum error bound, or the measured one if its clock is off', () => {
-  const good = new ClockBound();
-  good.addExchange(exchange(0, 10, 10, 0.2));
-  expect(good.withClaim(0, 21)).toEqual({ offsetMs: 0, boundMs: BOUND_MIN_MS });
-  const liar = new ClockBound();
-  liar.addExchange(exchange(0, 10, 10, 400));
-  expect(liar.withClaim(0, 21)).toMatchObject({ offsetMs: 400, boundMs: 10 });
-  expect(liar.withClaim(Number.NaN, 21)!.boundMs).toBe(10);
-  expect(new ClockBound().withClaim(0, 21)).toBeNull();
 });

@@ -22,10 +22,10 @@ export interface ClockEstimate {
 
 export type ExchangeResult = 'kept' | 'jumped' | 'impossible';
 
-export const DRIFT_PPM = 200; // the drift of an uncorrected quartz clock; a synchronized clock can claim less (see `withClaim`)
+export const DRIFT_PPM = 200; // the drift of an uncorrected quartz clock
 const SAMPLES_KEPT = 8; // recent exchanges: 40 s of history at one every 5 s
-/** The smallest bound, since software cannot read a clock more precisely. It also applies to a claimed bound of 0. */
-export const BOUND_MIN_MS = 0.05;
+/** The smallest bound, since software cannot read a clock more precisely. */
+const BOUND_MIN_MS = 0.05;
 
 interface Sample {
   readonly at: number;
@@ -63,16 +63,5 @@ export class ClockBound {
       if (best === null || boundMs < best.boundMs) best = { offsetMs, boundMs };
     }
     return best;
-  }
-
-  /**
-   * Like `at`, for a remote side that claims to be within `claimedMs` of the correct time. The claim is used, with an offset of
-   * 0, if it is tighter than the measured bound and the measurements do not contradict it.
-   */
-  withClaim(claimedMs: number, now: number): ClockEstimate | null {
-    const measured = this.at(now);
-    if (measured === null || !(claimedMs >= 0) || claimedMs >= measured.boundMs) return measured;
-    const refuted = Math.abs(measured.offsetMs) > measured.boundMs + claimedMs;
-    return refuted ? measured : { offsetMs: 0, boundMs: Math.max(BOUND_MIN_MS, claimedMs) };
   }
 }

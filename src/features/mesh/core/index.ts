@@ -14,22 +14,5 @@ export type * from './members/types.ts';
 export type { Member } from './members/roster.ts';
 export type { findAway } from './members/presence.ts';
 export type { ConflictType } from './conflicts.ts';
-export type { Breakers, isMeshOpen } from './breakers.ts';
-export type {
-  BASELINE_SERVICE_MS,
-  CLASSES,
-  CLASS_COUNTS,
-  HUMAN,
-  ImpedanceClass,
-  PRIOR_FORWARD_MS,
-  PRIOR_SERVICE_MS,
-  PRIOR_UNIT_SHARE,
-  payloadUnits,
-} from './classes.ts';
-export type { ClockBound, ClockEstimate, DRIFT_PPM } from './clock-bound.ts';
-export type { ConflictLog, ConflictPage, ConflictQuery, ConflictRecord, STRATEGY } from './conflicts.ts';
-export type { Mode, RESTRICTIONS, allowedIn, modeForActiveShare } from './modes.ts';
-export type { clampLog, quantileStep } from './quantiles.ts';
-export type { BeforeT, QUORUM, QuorumRule, Tally, Verdict, decideBeforeT, trinaryQuorum } from './quorum.ts';
-export type { AGENTS_MAX, SHAPE, Shape, Topology, defaultClassCounts, ensureCapacity } from './topology.ts';
+export type { STRATEGY } from './conflicts.ts';
 export { FUNCTION_MS_MAX } from './members/fan-out.ts';

@@ -26,13 +26,22 @@ try {
   mesh.kill(mesh.agentsOf('cluster/1'));
   while ((await mesh.incidents(100)).length === 0) await sleep(100);
 
-  await new Desk(mesh).answer({ verb: 'on-call', name: 'reviewer', windows: [{ days: [0, 1, 2, 3, 4, 5, 6], from: 0, to: 1440 }] });
+  await new Desk(mesh).answer({
+    verb: 'on-call',
+    name: 'reviewer',
+    windows: [{ days: [0, 1, 2, 3, 4, 5, 6], from: 0, to: 1440 }],
+  });
   const answered = await mesh.askPerson('may we restart the till?', 'judgment');
   await mesh.answer(answered.job, 'yes', 'reviewer');
   await mesh.askPerson('may we cancel the batch?', 'judgment', 600);
 
   const { conflicts } = await mesh.conflicts({});
-  const reported = { operation: result.operation, conflicts, incidents: await mesh.incidents(100), jobs: await mesh.jobs(false, 10) };
+  const reported = {
+    operation: result.operation,
+    conflicts,
+    incidents: await mesh.incidents(100),
+    jobs: await mesh.jobs(false, 10),
+  };
   await mesh.backup(join(project, 'mesh.backup'));
   await mesh.close();
   writeFixture(new URL('fixtures/0.7.0.json.br', import.meta.url), project, reported);

@@ -41,7 +41,8 @@ it.each([[[]], [['mesh/60']], [['mesh.backup']]])('lists what 0.7.0 reported, gi
 
 it('filters the conflicts', async () => {
   const { skein, cwd, reported } = storedMesh();
-  const agentsOf = async (run, ...flags) => (await run('mesh', 'conflicts', ...flags)).data.meshes[0].conflicts.map((each) => each.agent);
+  const agentsOf = async (run, ...flags) =>
+    (await run('mesh', 'conflicts', ...flags)).data.meshes[0].conflicts.map((each) => each.agent);
 
   expect(await agentsOf(skein, '--open')).toEqual([7]);
   expect(await agentsOf(skein, '--type', 'hash-mismatch')).toEqual([]);
@@ -52,7 +53,10 @@ it('answers for a running fleet, and says how to read the standalone mesh', asyn
   const { skein, home } = storedMesh();
   await opened(desk, { home });
 
-  expect(await skein('mesh', 'conflicts')).toMatchObject({ fleet: 'desk', err: expect.stringContaining('skein mesh conflicts mesh/60') });
+  expect(await skein('mesh', 'conflicts')).toMatchObject({
+    fleet: 'desk',
+    err: expect.stringContaining('skein mesh conflicts mesh/60'),
+  });
   expect((await skein('mesh', 'conflicts', 'mesh/60')).data.meshes[0].conflicts).toHaveLength(2);
 });
 
@@ -80,7 +84,13 @@ it('verifies and explains the ledger', async () => {
   const verified = await skein('verify', '--all');
   expect(verified).toMatchObject({ code: 0, sound: true, ledgers: [{ name: 'mesh/60' }] });
   expect(await skein('verify', 'mesh/60')).toMatchObject({ code: 0 });
-  console.log(JSON.stringify(await skein('ledger', 'mesh/60')).slice(0, 1800));
+
+  // The message with which the first job was answered.
+  const { steps } = await skein('explain', '8d202fdea62aa7e72ee8728cd64358b9');
+  expect(steps.map(({ what }) => what)).toEqual([
+    expect.stringMatching(/^mesh\.intent\.answer\.v1 .* reached mesh-jobs on mesh\/60$/),
+    expect.stringContaining('job 1, state done'),
+  ]);
 });
 
 it('backs up the store and restores it elsewhere', async () => {
@@ -88,13 +98,19 @@ it('backs up the store and restores it elsewhere', async () => {
   const restored = commandsIn(temporaryDirectory('restored-mesh'), Date.now());
 
   expect(await skein('backup', 'all.backup')).toMatchObject({ code: 0 });
-  expect(await restored('restore', join(cwd, 'all.backup'))).toMatchObject({ code: 0, ledgers: [{ name: 'mesh/60', sound: true }] });
+  expect(await restored('restore', join(cwd, 'all.backup'))).toMatchObject({
+    code: 0,
+    ledgers: [{ name: 'mesh/60', sound: true }],
+  });
   expect((await restored('mesh', 'conflicts')).data.meshes[0].conflicts).toEqual(reported.conflicts);
 });
 
 it('says how to read a file of skein mesh backup, and refuses a damaged one', async () => {
   const { skein, cwd } = storedMesh();
-  expect(await skein('restore', 'mesh.backup')).toMatchObject({ code: 2, next: expect.stringContaining('skein mesh conflicts mesh.backup') });
+  expect(await skein('restore', 'mesh.backup')).toMatchObject({
+    code: 2,
+    next: expect.stringContaining('skein mesh conflicts mesh.backup'),
+  });
 
   writeFileSync(join(cwd, 'cut.backup'), readFileSync(join(cwd, 'mesh.backup')).subarray(0, -1));
   expect((await skein('mesh', 'conflicts', 'cut.backup')).what).toContain('checksum does not match');

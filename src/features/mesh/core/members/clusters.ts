@@ -6,7 +6,8 @@
 import { groupBy } from '../../../../core/kernel/collections.ts';
 import { type BreakerState, CircuitBreaker } from '../../../../core/structures/index.ts';
 import { CLUSTER, recordOutcomes, SECTOR } from '../breakers.ts';
-import { SHAPE } from '../topology.ts';
+
+const CLUSTER_MEMBERS_MAX = 30;
 
 interface ClusterMember {
   readonly name: string;
@@ -107,7 +108,7 @@ export class Clusters {
     const clusters = this.#byOwner.get(owner) ?? [];
     this.#byOwner.set(owner, clusters);
     const candidates = pool === undefined ? clusters.slice(-1) : clusters.filter((one) => one.openUntil === openUntil);
-    const found = candidates.find(({ members }) => members.length < SHAPE.agentsPerCluster);
+    const found = candidates.find(({ members }) => members.length < CLUSTER_MEMBERS_MAX);
     if (found === undefined) clusters.push(new Cluster(`cluster/${this.#node}/${++this.#serial}`, owner));
     return found ?? clusters.at(-1)!;
   }

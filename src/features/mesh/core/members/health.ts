@@ -4,7 +4,7 @@
  * mesh's circuit breaker is open while too many of the sectors' breakers are open.
  */
 import { isMeshOpen } from '../breakers.ts';
-import { allowedIn, modeForActiveShare, RESTRICTIONS } from '../modes.ts';
+import { allowedIn, modeForActiveShare } from '../modes.ts';
 import type { ActRequest, MeshHealth, SectorCounts, SectorHealthReport } from './types.ts';
 
 /** How long members that vanished without leaving count against the mesh's health. */
@@ -32,12 +32,7 @@ export function admissionRefusal(
   }
   const isMeshWide = members === undefined && Object.keys(labels).length === 0;
   const allowed = allowedIn(mode, { priority, agents: invited, isMeshWide, approvedBy });
-  if (allowed.ok) return null;
-  // For a low priority, the mode's rule is to queue the operation. A fleet's operations have a target time and cannot wait, so
-  // they are rejected instead.
-  const { queuesBelow } = RESTRICTIONS[mode];
-  if (priority < queuesBelow) return `the mesh is in mode ${mode}: priority ${priority} is too low; use at least ${queuesBelow}`;
-  return allowed.why.replace('--yes', 'approvedBy, or --yes');
+  return allowed.ok ? null : allowed.why;
 }
 
 /**
