@@ -7,7 +7,7 @@ export { countDroppedInvalid, getLetters, letterPages } from './dead-letters.ts'
 export { planRetry, type SettledLetters, settleLetters } from './dead-letters.ts';
 export type { Deployment, DirectoryDeployment, FlowLedger, FlowLogs, Flows, StoredFleet, StoredPolicy } from './deployment.ts';
 export { Deployments, withDeployment } from './deployments.ts';
-export { type FleetShardReading, readFleetShards } from './fleet-shards.ts';
+export { type FleetShardReading, type FleetShardsReading, readFleetShards } from './fleet-shards.ts';
 export { inspectHosts } from './directory/hosts.ts';
 export { buildContinuationMessage, type FleetTask, FleetTaskReader, type FoundTask } from './fleet-tasks.ts';
 export { liftCommand, formatHalt, participantName } from './halt-text.ts';

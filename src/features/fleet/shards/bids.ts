@@ -76,6 +76,7 @@ export function collectOffers(
   });
   const labels = ['incident', ...shards.flatMap(({ terms }) => Object.keys(terms.scope))];
   const peers = offers.filter(({ address }) => address !== request.handedOffBy);
+  if (peers.length > 0 && peers.length < offers.length) declined[request.handedOffBy!] = 'it has retired';
   return { offers: rankOffers(id, data, peers.length > 0 ? peers : offers, labels), paused, declined };
 }
 

@@ -1,7 +1,6 @@
 /** The fleet that `skein init --shards` writes: the three default shards of *Multi-Agent Shard System*. */
-import type { FleetStarter } from './starter.ts';
 
-const TEXT = `// Three shards that watch this machine's disk. Replace the probe and the handlers with your own.
+export const SHARDS_STARTER: string = `// Three shards that watch this machine's disk. Replace the probe and the handlers with your own.
 import { statfs } from 'node:fs/promises';
 import { defineContract, fleet, Type } from 'skein/fleet';
 import { Health, shard } from 'skein/shards';
@@ -69,9 +68,3 @@ export default fleet({
   retention: { maxAgeMs: 30 * 24 * 3_600_000 }, // deletes the history after 30 days; entities stay
 });
 `;
-
-export const SHARDS_STARTER: FleetStarter = {
-  flag: '--shards',
-  text: TEXT,
-  tryIt: "skein send probe '{}' --wait && skein shards",
-};

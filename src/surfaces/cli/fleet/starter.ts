@@ -7,7 +7,7 @@ import { writeGitignore } from '../gitignore.ts';
 import { SHARDS_STARTER } from './shards-starter.ts';
 import { writeProject } from './starter-project.ts';
 
-export interface FleetStarter {
+interface FleetStarter {
   readonly flag: string;
   /** The content of `fleet.ts`. */
   readonly text: string;
@@ -55,8 +55,14 @@ const ASSISTANT_STARTER: FleetStarter = {
   tryIt: `skein send ask '{"user":"ada","question":"What is a fleet?"}' --wait`,
 };
 
+const THREE_SHARDS: FleetStarter = {
+  flag: '--shards',
+  text: SHARDS_STARTER,
+  tryIt: "skein send probe '{}' --wait && skein shards",
+};
+
 export async function writeStarter(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const { flag, text, tryIt } = flags.on('shards') ? SHARDS_STARTER : ASSISTANT_STARTER;
+  const { flag, text, tryIt } = flags.on('shards') ? THREE_SHARDS : ASSISTANT_STARTER;
   const json = wantsJson(surface, flags.on('json'));
   const path = join(surface.cwd, 'fleet.ts');
   const document: InitDocument = { schema: 'skein.init.v1', path, written: !flags.on('print'), text };
