@@ -38,7 +38,7 @@ test('a fleet that is halted, draining or stopped does not bid', async () => {
 
   expect(await runCli(['halt', 'agent/cheap', '--reason', 'test', '--home', home])).toMatchObject({ code: 0 });
   expect(await app.call(Alert, { job: 'halted' })).toBe('dear');
-  expect(await runCli(['resume', 'agent/cheap', '--home', home])).toMatchObject({ code: 0 });
+  expect(await runCli(['resume', 'halt/1', '--yes', '--home', home])).toMatchObject({ code: 0 });
   await expect.poll(() => app.call(Alert, { job: 'resumed' }), { timeout: 20_000 }).toBe('cheap');
 
   await cheap.send(Repair, { job: 'hold' });

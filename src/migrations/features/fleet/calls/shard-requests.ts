@@ -98,7 +98,7 @@ function readRequest(home: string, fleet: string, idempotencyKey: string): { id:
   const source = hostAddress(REALM, shardName(fleet));
   // After a refusal, a halt or a cancellation, the call was made again under a key that names the earlier message or request.
   for (let key = idempotencyKey; ;) {
-    const envelope = { type: 'fleet.intent.ask.v1', source, audience: `${source}/${ACTOR}`, idempotencyKey: key } as Envelope;
+    const envelope = { type: 'fleet.intent.ask.v1', source, audience: source, idempotencyKey: key } as Envelope;
     const reply = parseReply(read(keys.keyQuery(messageIdentityKey({ idempotencyField: null }, envelope))!), 0);
     if (reply === null) return null;
     const { id, message } = JSON.parse(reply) as { readonly id?: string; readonly message: string };

@@ -69,7 +69,7 @@ async function record(firstKilled) {
     await sleep(6000);
     await kill(desk);
   }
-  skein('resume', 'agent/skein-call');
+  skein('resume', 'halt/1', '--yes');
 
   writeFixture(new URL(`0.7.0-${firstKilled}-killed.json.br`, import.meta.url), home, { ...facts, at: Date.now() });
   rmSync(home, { recursive: true });
