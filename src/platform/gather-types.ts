@@ -131,6 +131,8 @@ export interface GatherRequest {
   readonly scope?: Pick<GatherOptions, 'members' | 'labels'>;
   /** The time limit that applies if a person is invited, in milliseconds. */
   readonly personTimeoutMs?: number;
+  /** Whether that limit starts with the person's next shift. Default: if the gather has no `timeoutMs`. */
+  readonly waitsForShift?: boolean;
   /** `Contract.resultHash` of the contract with which the caller validates the answers. */
   readonly resultHash?: string;
   /** Whether the caller compares the answers, and calls `onCompared`. */
@@ -165,6 +167,8 @@ export interface GatherTarget {
   readonly idempotent: boolean;
   /** Set for a person, whom a gather gives more time by default. */
   readonly isPerson?: boolean | undefined;
+  /** For a person who is not on call, the time until their next shift. */
+  readonly untilShiftMs?: number | undefined;
   /** Set for an agent of the fleet, whose call is a durable message. */
   readonly isAgent?: boolean | undefined;
   /** With a `choice`, the members with the lowest ranks are chosen. Absent if the member's node cannot choose. */

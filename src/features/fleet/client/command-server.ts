@@ -166,6 +166,8 @@ export class CommandServer {
       gather: (asked) => this.#mesh.answer(asked),
       assignment: ({ key }) => this.#mesh.assignment(key),
       delegate: (asked) => unlessAborted(this.#mesh.answer(asked), untilAnswered()),
+      'mesh-routing': (asked) => this.#mesh.answer(asked),
+      'stage-delegate': (asked) => unlessAborted(this.#mesh.answer(asked), untilAnswered()),
       'user-delegate': (asked) => unlessAborted(this.#mesh.answer(asked), untilAnswered()),
       ...flagHandlers(this.#definition.flags, this.#flags),
       ...scheduleHandlers(this.#definition, flow.schedules, untilAnswered),

@@ -80,6 +80,8 @@ export interface FleetRequests extends TokenRequests, FlagRequests, ScheduleRequ
   gather(request: GatherWireRequest): unknown;
   delegate(request: DelegateRequest): unknown;
   'user-delegate'(request: DelegateRequest): unknown;
+  'stage-delegate'(request: DelegateRequest): unknown;
+  'mesh-routing'(request: MeshRequest): unknown;
   /** Who got the task with this key. The answer is null until a member is chosen. */
   assignment(request: { key: string }): Assignment | null;
 }

@@ -1,5 +1,6 @@
 /** The stored rows of the key registry, and the interface of their store. */
 import type { Json } from '../../../core/kernel/index.ts';
+import type { Calibration, RoutingRules } from '../mesh/routing/routing-types.ts';
 import type { MemberGrant } from '../users/token-types.ts';
 
 /** The row `name/<name>`. */
@@ -7,6 +8,8 @@ export interface NameRow {
   readonly key: string;
   /** When the key was registered or rotated. */
   readonly since: number;
+  /** When the name first got a key. Without it, the member does not count as new. */
+  readonly addedAt?: number;
   readonly isTemporary?: true;
   /** When an earlier key of the name was last revoked. A token from before then admits no new key. */
   readonly notBefore?: number;
@@ -56,6 +59,8 @@ interface KeyRows {
   name: NameRow;
   key: EndedKey;
   enrolment: Enrolment;
+  routing: RoutingRules;
+  calibration: Calibration;
   /** A ledger entry that has not been written yet. */
   entry: Json;
 }

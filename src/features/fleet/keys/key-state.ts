@@ -3,6 +3,7 @@
  * change. docs/reference/member-keys.md states them. Does no I/O.
  */
 import { type Json, SkeinError } from '../../../core/kernel/index.ts';
+import type { RoutingRules } from '../mesh/routing/routing-types.ts';
 import { reportKey } from '../mesh/sector-report.ts';
 import type { RevokedKey } from '../mesh/types.ts';
 import type { MemberGrant } from '../users/token-types.ts';
@@ -24,6 +25,9 @@ export class KeyState {
   readonly rotated: Set<string> = new Set();
   readonly enrolments: Enrolments = new Enrolments();
   readonly rowsMax: number;
+  routing: RoutingRules = { exclusions: [], onCall: [] };
+  /** When the first name got a key. */
+  firstAddedAt: number = Infinity;
   readonly #namesByKey = new Map<string, Set<string>>();
   /** By `NameRow.issuedAt`. */
   readonly #nameCounts = new Map<number, number>();
@@ -47,6 +51,11 @@ export class KeyState {
       return [id, before];
     }
     if (isRowOf('enrolment', applied)) return [id, this.enrolments.apply(subject, applied[1])];
+    if (isRowOf('routing', applied)) {
+      const before = this.routing;
+      this.routing = applied[1] ?? before;
+      return [id, before];
+    }
     if (!isRowOf('name', applied)) return [id, null];
     const before = this.names.get(subject);
     const [, row] = applied;
@@ -59,6 +68,7 @@ export class KeyState {
       this.names.delete(subject);
     } else {
       this.names.set(subject, row);
+      this.firstAddedAt = Math.min(this.firstAddedAt, row.addedAt ?? row.since);
       this.enrolments.index(subject, row, !this.ended.has(row.key));
       this.#namesByKey.set(row.key, (this.#namesByKey.get(row.key) ?? new Set<string>()).add(subject));
     }
@@ -207,6 +217,7 @@ export class KeyChange {
         this.put(`name/${name}`, {
           key,
           since: this.#now,
+          addedAt: before === undefined ? this.#now : (before.addedAt ?? before.since),
           ...(firstIssuedAt !== Infinity && { issuedAt: firstIssuedAt }),
           ...(isTemporary && { isTemporary }),
           ...(notBefore !== undefined && { notBefore }),

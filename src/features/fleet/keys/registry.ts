@@ -1,11 +1,13 @@
 /**
  * The registry of the public keys of a fleet's members and external agents. Each process has all of it in memory, so that checking
- * a signature needs no I/O. In a cluster it follows the database: at each lease renewal, and when another node asks.
+ * a signature needs no I/O. In a cluster it follows the database: at each lease renewal, and when another node asks. It
+ * also carries the mesh's routing rules and calibrations to every node.
  */
 import { randomUUID } from 'node:crypto';
 import { dirname } from 'node:path';
 import { errorMessage, type Json, SkeinError, StorageError } from '../../../core/kernel/index.ts';
 import type { ClusterNode } from '../cluster/types.ts';
+import type { Calibration } from '../mesh/routing/routing-types.ts';
 import type { RevokedKey } from '../mesh/types.ts';
 import { partitionDirectory } from '../names.ts';
 import type { FleetDefinition } from '../types.ts';
@@ -39,6 +41,7 @@ interface Request extends PromiseWithResolvers<unknown> {
 
 export class KeyRegistry {
   readonly state: KeyState = new KeyState();
+  onCalibration: ((calibration: Calibration) => void) | undefined;
   readonly #options: RegistryOptions;
   readonly #store: KeyRowStore;
   readonly #listeners: RegistryListener[] = [];
@@ -125,6 +128,12 @@ export class KeyRegistry {
     return healed;
   }
 
+  /** Stores a change, and waits until the other nodes have read it. */
+  async publish(change: (change: KeyChange) => void): Promise<void> {
+    await this.#request(change);
+    await this.#notifyNodes();
+  }
+
   quarantined(): string[] {
     return [...this.state.names].flatMap(([name, { quarantine }]) => (quarantine === undefined ? [] : [name]));
   }
@@ -188,6 +197,7 @@ export class KeyRegistry {
   #apply(rows: readonly KeyRow[]): void {
     for (const row of rows) this.state.apply(row);
     const subjects = (prefix: string): string[] => rows.flatMap(([id]) => (id.startsWith(prefix) ? id.slice(prefix.length) : []));
+    for (const calibration of rowsOf('calibration', rows).values()) this.onCalibration?.(calibration);
     const names = subjects('name/');
     const keys = subjects('key/');
     if (names.length + keys.length > 0) for (const listener of this.#listeners) listener(names, keys);

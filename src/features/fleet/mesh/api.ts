@@ -13,6 +13,7 @@ import { ACT_RULES, CASCADE_RULES, checkCombination, findAway, someNames, type V
 import type { CascadeListing, PhaseFields } from './cascade.ts';
 import type { ChoosingGather } from './gather/gather-method.ts';
 import { aContractType, aMemberName } from './members/member-lines.ts';
+import { routingMethods } from './routing/routing-methods.ts';
 import type { ActOptions, ActResult, CascadeOptions, CascadeResult, FleetMesh, MeshMember, RevokedKey } from './types.ts';
 import type { MeshDelegateOptions, MeshDelegateResult } from './verb-types.ts';
 import { activeTrace } from '../../../platform/tracing/spans.ts';
@@ -81,6 +82,7 @@ export function meshFromTransport(
     act: (contract, ...others) => act(contract.type, contract, ...others),
   };
   return {
+    ...routingMethods(send),
     gather,
     broadcast: async (text, options) => (await import('./verbs.ts')).broadcast(transport, text, options),
     ask: async (text, options) => (await import('./verbs.ts')).ask(transport, text, options),

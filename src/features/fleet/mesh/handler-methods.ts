@@ -17,6 +17,7 @@ import { GATHER_RULES } from '../../mesh/gather/options.ts';
 import type { ExternalResult } from '../keys/external-result.ts';
 import { handlerOperationId } from '../names.ts';
 import { ACT_RULES, CASCADE_RULES } from './requests.ts';
+import { runPipeline, someStages } from './routing/pipeline.ts';
 import type { ActResult, CascadeResult } from './types.ts';
 import type { MeshDelegateResult } from './verb-types.ts';
 import { parseGivenData } from '../engine/storage/data-hash.ts';
@@ -88,7 +89,7 @@ export const gatheredContracts: Map<string, Contract> = new Map();
 
 const { members, labels, timeoutMs, priority, approvedBy } = ACT_RULES;
 const RULES = {
-  delegate: handlerOptionRules({ members, labels, capability: is.text, timeoutMs, priority, approvedBy }),
+  delegate: handlerOptionRules({ members, labels, capability: is.text, stages: someStages, timeoutMs, priority, approvedBy }),
   act: handlerOptionRules(ACT_RULES),
   cascade: handlerOptionRules(CASCADE_RULES),
   gather: handlerOptionRules({ ...GATHER_RULES, agreeOn: is.text }),
@@ -114,7 +115,13 @@ export function meshMethods({ call, message }: AgentContext, caller: string): Pi
     };
   const delegate: AgentContext['delegate'] = async (text, options) => {
     checkArgument('delegate', 'task', text, is.text);
-    return method('delegate')(Delegate, { text, from: caller, taskId: '' }, options); // the operation's id gives the task's
+    const task = { text, from: caller, taskId: '' }; // the operation's id gives the task's
+    if (options?.stages === undefined) return method('delegate')(Delegate, task, options);
+    checkOptions('delegate', options, RULES.delegate);
+    const { stages, ...common } = options;
+    return runPipeline({ ...common, stages }, (capability, input) =>
+      method('delegate')(Delegate, { ...task, ...input }, { ...common, capability }),
+    );
   };
   return { act: method('act'), cascade: method('cascade'), gather: method('gather'), delegate };
 }

@@ -42,11 +42,14 @@ import type { MeshLink } from './link.ts';
 import { FunctionMembers } from './members/function-members.ts';
 import { commitsMax } from './members/function-requests.ts';
 import { MemberConnection, type MemberSocket, type Relayed } from './members/member-connection.ts';
-import { AGENT_LABEL, byName, handlingMember, HOST_LABEL, publicMembers, RESULTS_LABEL } from './members/member-info.ts';
+import { AGENT_LABEL, byName, HOST_LABEL, publicMembers, RESULTS_LABEL } from './members/member-info.ts';
 import { countResult } from './metrics.ts';
 import { hasOperationLog, type OperationLog, openOperationLog } from './operation-log.ts';
 import { type CheckMemberToken, RemoteMembers } from './members/remote-members.ts';
 import { pickScope } from './requests.ts';
+import { Newcomers } from './routing/probation.ts';
+import { memberWithHours } from './routing/routing-rules.ts';
+import type { Calibration } from './routing/routing-types.ts';
 import type { AttachedHost, HostLink, Sector } from './sector.ts';
 import { redactReason, storeWithoutReasons } from './stored-reasons.ts';
 import type { ActResult, MeshMember } from './types.ts';
@@ -120,6 +123,7 @@ export class MeshNode implements Sector {
       if (link === undefined || members.length === 0) return [];
       return (await this.#survey({ members }, { claimedBy: link.node, isRefusable: true })).members.map(({ name }) => name);
     });
+    const newcomers = new Newcomers(registry.state);
     this.#coordinator = new Coordinator({
       incarnation: randomUUID(),
       node: link?.node ?? 'local',
@@ -129,6 +133,7 @@ export class MeshNode implements Sector {
         this.#wakeCatchUp();
         return this.keys.screen(this.#hosts.get(host)?.holder, name);
       },
+      probationUntil: (name) => newcomers.probationUntil(name),
       enrolled: (selection) => this.enrolment.select(selection),
       holds: (type, members) => this.#catchUp.holds(type, members),
       busyMs: () => performance.eventLoopUtilization().active,
@@ -235,7 +240,8 @@ export class MeshNode implements Sector {
    */
   act(request: protocol.ActRequest, local: boolean): Promise<ActResult> {
     const { id } = request;
-    const digest = sha256Hex(canonicalJson([request.action, request.payload]));
+    const json = canonicalJson([request.action, request.payload]);
+    const digest = sha256Hex(json);
     const open = this.#acts.get(id);
     if (open !== undefined && open.digest !== digest) {
       throw new SkeinError('conflict', `the idempotency key ${id} belongs to an operation with another action or payload`);
@@ -244,7 +250,7 @@ export class MeshNode implements Sector {
     if (this.#closedError !== null) throw this.#closedError;
     const act: OpenAct = { ...Promise.withResolvers<ActResult>(), digest, request, startedAt: Date.now(), isCancelled: false };
     this.#acts.set(id, act);
-    this.#run(request, local, act).then(
+    this.#run({ ...request, sizeKiB: Math.floor(json.length / 1_024) }, local, act).then(
       (result) => this.#endAct(id)?.resolve(result),
       (error: unknown) => this.#endAct(id)?.reject(error),
     );
@@ -260,6 +266,10 @@ export class MeshNode implements Sector {
     });
     await this.#shareValues();
     return ids;
+  }
+
+  calibrate({ names }: Calibration): void {
+    this.#driver.handle({ type: 'calibrate', names });
   }
 
   isOpen(id: string): boolean {
@@ -296,9 +306,11 @@ export class MeshNode implements Sector {
     const { members } = await this.#survey(action === undefined ? {} : { action }, { grouped: true });
     const others = members.flatMap((info) => publicMembers(info, link !== undefined));
     if (action !== undefined) return others.toSorted(byName);
-    const handling = definition.agents.filter(({ acting }) => acting === undefined).map((agent) => handlingMember(agent));
     await this.keys.registry.refresh().catch(() => {}); // the members can be listed during an outage of the database
     const { state } = this.keys.registry;
+    const handling = definition.agents.flatMap((agent) =>
+      agent.acting === undefined ? [memberWithHours(agent, state.routing)] : [],
+    );
     const withKey = (member: MeshMember): MeshMember => {
       const key = state.names.get(member.name)?.key;
       if (key === undefined || state.ended.has(key)) return member;

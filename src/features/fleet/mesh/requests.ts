@@ -6,10 +6,11 @@ import type { ActRequest, EnrolledSelection, MemberScope } from '../../mesh/core
 import type { DelegateRequest } from './gather/delegation-wire.ts';
 import type { ChoosingGather } from './gather/gather-method.ts';
 import { anyLabels } from './members/member-lines.ts';
+import type { RoutingRequest } from './routing/routing-types.ts';
 import type { ActOptions, ActResult, CascadeOptions } from './types.ts';
 
-/** A request to the mesh service. Each is safe to repeat. Both values of `op` mean the same. */
-export type MeshRequest = { readonly op: 'mesh' | 'mesh-2' } & (
+/** A request to the mesh service. Each is safe to repeat. All values of `op` mean the same; a node refuses one that it does not know. */
+export type MeshRequest = { readonly op: 'mesh' | 'mesh-2' | 'mesh-routing' } & (
   | {
       readonly do: 'act';
       readonly request: ActRequest;
@@ -27,6 +28,7 @@ export type MeshRequest = { readonly op: 'mesh' | 'mesh-2' } & (
   | { readonly do: 'away'; readonly selection: EnrolledSelection }
   | { readonly do: 'clear'; readonly type: string }
   | { readonly do: 'status' }
+  | { readonly do: 'routing'; readonly routing: RoutingRequest }
   | { readonly do: 'quarantine'; readonly members: readonly string[] }
   | { readonly do: 'resolve'; readonly member: string; readonly note: string }
   | { readonly do: 'revoke'; readonly targets: readonly string[] }
@@ -52,6 +54,7 @@ export const ACT_RULES: OptionRules<ActOptions> = {
   quorum: is.rule('a share above 0 and at most 1, such as 0.95', (share) => typeof share === 'number' && share > 0 && share <= 1),
   conflictMax: aLimit,
   transitMax: aLimit,
+  weight: is.number(0, 10_000),
   windowMs: is.number(0, TIMER_MS_MAX),
   timeoutMs: is.number(1, TIMER_MS_MAX),
   marginMs: is.number(0, TIMER_MS_MAX),

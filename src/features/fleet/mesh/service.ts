@@ -26,6 +26,7 @@ import type { GatherWireRequest } from './gather/gather-wire.ts';
 import { writeLine } from './members/lines.ts';
 import type { MeshNode, MeshNodeOptions } from './node.ts';
 import { listenForMembers } from './members/socket.ts';
+import { answerRouting } from './routing/routing-rules.ts';
 import type { ActOptions } from './types.ts';
 import { unlessAborted } from '../client/abort.ts';
 import { operationCaller, TASK_PREFIX } from '../names.ts';
@@ -69,6 +70,7 @@ export class MeshService implements HandlerMesh {
       cluster: options.cluster,
       accounts: () => this.#openAccounts(),
       createVeto: async (task) => (await this.#ensureStarted()).guard.createVeto(task),
+      rules: async () => (await this.#openRegistry()).state.routing,
       health: async () => (await this.#ensureStarted()).status(false),
       findAway: async (selection, listed) => (await this.#startIfEnrolled())?.enrolment.findAway(selection, listed) ?? [],
       joined: {
@@ -121,6 +123,16 @@ export class MeshService implements HandlerMesh {
       const revoked = await registry.revoke(resolved);
       await (await this.#openAccounts()).written();
       return revoked;
+    }
+    if (incoming.do === 'routing') {
+      const mesh = {
+        registry: await this.#openRegistry(),
+        agents: this.#options.definition.agents,
+        members: async () => (await this.#ensureStarted()).members(),
+      };
+      const answer = await answerRouting(mesh, incoming.routing);
+      await (await this.#openAccounts()).written();
+      return answer;
     }
     const [node, accounts] = await Promise.all([this.#ensureStarted(), this.#openAccounts()]);
     if (incoming.do === 'members') {
@@ -273,7 +285,12 @@ export class MeshService implements HandlerMesh {
     const open = async (): Promise<KeyRegistry> => {
       const [{ KeyRegistry }, accounts] = await Promise.all([import('../keys/registry.ts'), this.#openAccounts()]);
       if (this.#closing !== null) throw new ClosedError(`the fleet ${this.#options.definition.name} is closed`);
-      return KeyRegistry.open({ ...this.#options, record: accounts.record.bind(accounts) });
+      const registry = await KeyRegistry.open({ ...this.#options, record: accounts.record.bind(accounts) });
+      registry.onCalibration = (calibration): void => {
+        this.#gathers.calibrate(calibration);
+        void this.#node?.then((node) => node.calibrate(calibration)).catch(() => {}); // a node that failed to start has no times
+      };
+      return registry;
     };
     return (this.#registry ??= open().catch((error: unknown) => {
       this.#registry = null;

@@ -2,6 +2,8 @@
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { MeshHealth } from '../../mesh/core/index.ts';
 import type { GatherMethod } from './gather/gather-method.ts';
+import type { OnCall } from './routing/on-call-hours.ts';
+import type { MeshRoutingMethods } from './routing/routing-types.ts';
 import type { MeshTextMethods } from './verb-types.ts';
 import type { ActOptions, ActResult, CascadeOptions, CascadeResult } from '../engine/definition/mesh-types.ts';
 
@@ -18,7 +20,7 @@ export type {
 } from '../engine/definition/mesh-types.ts';
 
 /** The members of a fleet: its agents, and the processes that have joined it. */
-export interface FleetMesh extends MeshTextMethods {
+export interface FleetMesh extends MeshTextMethods, MeshRoutingMethods {
   /**
    * Asks every member that handles the contract to prepare the action. If a quorum is prepared, those members commit it at a
    * common time. Resolves once the outcome is stored, even if the decision was to abort. Commit is not atomic across members:
@@ -113,6 +115,10 @@ export interface MeshMember {
   readonly node: string | null;
   /** A quarantined member takes part in no new action or gather until `heal` releases it. */
   readonly state: 'up' | 'quarantined';
+  /** Only while a new member is on probation, and gets a growing share of tasks: when that ends, in milliseconds since the epoch. */
+  readonly probationUntil?: number;
+  /** Only for a person with hours. `nextShiftAt` is in milliseconds since the epoch, and null during a shift or with `off`. */
+  readonly onCall?: OnCall & { readonly isOnCall: boolean; readonly nextShiftAt: number | null };
   /** The public key that it signs with, in base 64. Absent if it has none. */
   readonly key?: string;
   /** Only for a function member: where it is called. */

@@ -10,7 +10,7 @@ export interface MeshTextOptions extends Pick<GatherOptions, 'priority' | 'appro
   readonly members?: readonly string[];
   /** Only members with all of these labels. */
   readonly labels?: Readonly<Record<string, string>>;
-  /** Only members whose label `capability` has this value, or that offer or act on a contract of this name or type. */
+  /** Only members whose label `capability` has this value, that offer or act on a contract of this name or type, and the agent of this name. */
   readonly capability?: string;
   /** The time limit in milliseconds. Default: 60,000, an hour if `ask` has a person in `members`, and 300,000 for `delegate`. */
   readonly timeoutMs?: number;
@@ -38,6 +38,11 @@ export interface MeshAskOptions extends MeshTextOptions, Pick<GatherOptions, 'qu
 export interface MeshDelegateOptions extends MeshTextOptions {
   /** A repeated key waits for the first task and returns its result. Nothing runs again. */
   readonly idempotencyKey?: string;
+  /**
+   * Makes it a pipeline: the task goes to one member of each of these capabilities in turn, with the previous answer as `before`.
+   * It stops at a stage that is not `done`. The other options apply to each stage, and a repeated key repeats no stage.
+   */
+  readonly stages?: readonly string[];
 }
 
 /** How a broadcast ended. Each invited member is counted in `received`, or listed in `inInbox`, `failures` or `unanswered`. */

@@ -20,7 +20,7 @@ import {
 import { userHash } from '../../../core/protocol/user-key.ts';
 import type { GatherChoice, GatherFailure, GatherResult } from '../../../platform/gather-types.ts';
 import { activeTrace } from '../../../platform/tracing/spans.ts';
-import { Ask, Broadcast } from '../engine/definition/member-rules.ts';
+import { Ask, Broadcast, type OperatorTask } from '../engine/definition/member-rules.ts';
 import { handlerUser } from '../engine/execution/handler-user.ts';
 import { acceptPayload } from '../engine/storage/payloads.ts';
 import { GATHER_RULES } from '../../mesh/gather/options.ts';
@@ -32,6 +32,7 @@ import { selectorNames } from './cascade.ts';
 import { isChosen, memberKey, noMemberError } from './gather/gather-choice.ts';
 import { TASK_TIMEOUT_MS } from './gather/task-attempts.ts';
 import { byName } from './members/member-info.ts';
+import { runPipeline, someStages } from './routing/pipeline.ts';
 import type { ActResult, MeshMember } from './types.ts';
 import type {
   MemberFailure,
@@ -46,6 +47,7 @@ import type {
 
 const SAMPLE = 100;
 const CANCEL_MS = 10_000;
+const STAGE_REFUSALS: ReadonlySet<string> = new Set(['no-members', 'denied', 'over-budget', 'degraded']);
 /** The quorum of a broadcast's action. It is one member, because a member that fails must not keep the text from the others. */
 const ANY_MEMBER = 1e-9;
 
@@ -67,7 +69,11 @@ const ASK_RULES: OptionRules<MeshAskOptions> = {
   hedge: GATHER_RULES.hedge,
   sample: is.integer(1),
 };
-const DELEGATE_RULES: OptionRules<MeshDelegateOptions> = { ...RULES, idempotencyKey: ACT_RULES.idempotencyKey };
+const DELEGATE_RULES: OptionRules<MeshDelegateOptions> = {
+  ...RULES,
+  idempotencyKey: ACT_RULES.idempotencyKey,
+  stages: someStages,
+};
 
 /** What became of a broadcast among the members of its gather, or among those of its action. */
 type Delivery = Pick<MeshBroadcastResult, 'invited' | 'received' | 'inInbox' | 'acknowledged' | 'failures' | 'unanswered'> & {
@@ -106,23 +112,48 @@ export async function delegate(
 ): Promise<MeshDelegateResult> {
   checkArgument('delegate', 'task', text, is.text);
   checkOptions<MeshDelegateOptions>('delegate', given, DELEGATE_RULES);
-  const { choice, from, options } = splitOptions(given);
-  const { idempotencyKey = randomUUID(), signal: aborted, timeoutMs: limitMs = TASK_TIMEOUT_MS, ...admission } = options;
   acceptPayload(text, 'the task');
+  const { stages, idempotencyKey = randomUUID(), ...common } = given;
+  if (stages === undefined) return runTask(send, { text }, idempotencyKey, common, forUser);
+
+  return runPipeline({ ...common, stages }, async (capability, input, number) => {
+    const key = number === 1 ? idempotencyKey : `${idempotencyKey}/stage-${number}`;
+    try {
+      return await runTask(send, { text, ...input }, key, { ...common, capability }, forUser, idempotencyKey);
+    } catch (cause) {
+      if (number === 1 || !(cause instanceof SkeinError) || !STAGE_REFUSALS.has(cause.code)) throw cause;
+      const next = `The earlier stages are done: repeat the task with the idempotency key ${idempotencyKey} to continue`;
+      throw new SkeinError(cause.code, `stage ${number} (${capability}) did not start: ${cause.message}. ${next}`, { cause });
+    }
+  });
+}
+
+/** `callerKey` is the key with which the caller can repeat the task. */
+async function runTask(
+  send: VerbTransport['send'],
+  input: Pick<OperatorTask, 'text' | 'before'>,
+  idempotencyKey: string,
+  given: MeshTextOptions,
+  forUser: string | undefined,
+  callerKey = idempotencyKey,
+): Promise<MeshDelegateResult> {
+  const { choice, from, options } = splitOptions(given);
+  const { signal: aborted, timeoutMs: limitMs, ...admission } = options;
   aborted?.throwIfAborted();
 
   const user = forUser ?? handlerUser();
   const key = user === undefined ? idempotencyKey : `user-${userHash(user)}/${sha256Hex(idempotencyKey)}`;
   const owner = user !== undefined && { user, ...(forUser === undefined && { commonKey: idempotencyKey }) };
-  const task = { key, ...owner, text, from, choice, admission, timeoutMs: limitMs, trace: activeTrace() };
-  const op = user === undefined ? 'delegate' : 'user-delegate';
+  const limit = { timeoutMs: limitMs ?? TASK_TIMEOUT_MS, waitsForShift: limitMs === undefined };
+  const task = { key, ...owner, ...input, from, choice, admission, ...limit, trace: activeTrace() };
+  const op = 'before' in input ? 'stage-delegate' : user === undefined ? 'delegate' : 'user-delegate';
   try {
     return await runJob((job) => send({ op, wait: true, task, ...job }, aborted));
   } catch (error) {
     if (aborted?.aborted !== true) throw error;
     const cancel = { op: 'mesh', do: 'cancel', id: TASK_PREFIX + key } as const;
     if ((await send(cancel, AbortSignal.timeout(CANCEL_MS)).catch(() => false)) === true) throw error;
-    const message = `the task could not be cancelled, and may still be running: repeat it with the idempotency key ${idempotencyKey}`;
+    const message = `the task could not be cancelled, and may still be running: repeat it with the idempotency key ${callerKey}`;
     throw new SkeinError('unreachable', message, { cause: error });
   }
 }

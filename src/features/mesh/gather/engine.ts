@@ -107,7 +107,8 @@ class GatherRun<R> {
     const { priority, approvedBy, members, labels } = this.#options;
     const scope = { ...(members && { members }), ...(labels && { labels }) };
     const comparison = this.#options.agreeOn !== undefined && { isCompared: true };
-    const request = { ...planned, ...comparison, personTimeoutMs, ...((members ?? labels) && { scope }) };
+    const { waitsForShift = this.#options.timeoutMs === undefined } = planned;
+    const request = { ...planned, ...comparison, waitsForShift, personTimeoutMs, ...((members ?? labels) && { scope }) };
     this.#id = request.id;
     const { timeoutMs = TIMEOUT_MS, signal: own } = this.#options;
     const { signal: ended } = this.#ended;
@@ -135,9 +136,10 @@ class GatherRun<R> {
     this.#onVerdict = availableMembers.onVerdict;
     this.#targets = invite(request.type, availableMembers, this.#options);
     const people = this.#targets.flatMap(({ name, isPerson }) => (isPerson === true ? [name] : []));
-    if (personTimeoutMs > timeoutMs && people.length > 0) {
+    const shiftMs = waitsForShift ? this.#targets.reduce((ms, { untilShiftMs = 0 }) => Math.max(ms, untilShiftMs), 0) : 0;
+    if (shiftMs + personTimeoutMs > timeoutMs && people.length > 0) {
       clearTimeout(this.#deadlineTimer);
-      this.#deadline += personTimeoutMs - timeoutMs;
+      this.#deadline += shiftMs + personTimeoutMs - timeoutMs;
       this.#deadlineTimer = setTimeout(() => this.#finish('timeout'), this.#deadline - performance.now());
     }
     const rule = ruleFor(this.#targets, this.#options);

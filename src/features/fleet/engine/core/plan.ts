@@ -41,7 +41,10 @@ export interface FlowAgent {
   /** The agent is a shard: the contracts that it offers reach it only through `BROKER_AGENT`, or when it is addressed by name. */
   readonly isShard?: true;
   /** Set for a person. `forms` describes the question and the answer of each offered contract type, as JSON text. */
-  readonly person?: PersonAccess & { readonly forms: Readonly<Record<string, string>> };
+  readonly person?: PersonAccess & {
+    readonly forms: Readonly<Record<string, string>>;
+    readonly onCall?: { readonly hours: string; readonly timeZone: string };
+  };
   /** How `skein shards` describes this shard. */
   readonly profile?: {
     readonly kind: string;

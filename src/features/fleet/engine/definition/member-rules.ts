@@ -14,6 +14,8 @@ export interface OperatorText {
 export interface OperatorTask extends OperatorText {
   /** The same for every idempotent member that is given this task. */
   readonly taskId: string;
+  /** In a pipeline, from the second stage on: the previous stage's answer. */
+  readonly before?: unknown;
 }
 
 const TEXT = { text: Type.String(), from: Type.String() };
@@ -31,8 +33,8 @@ export const Ask: Contract<OperatorText> = defineContract('operator.intent.ask.v
 /** A member that offers this contract takes the tasks of `mesh.delegate`, and answers with any JSON value. */
 export const Delegate: Contract<OperatorTask> = defineContract(
   'operator.intent.delegate.v1',
-  Type.Object({ ...TEXT, taskId: Type.String() }),
-  { result: Type.Unknown() },
+  Type.Object({ ...TEXT, taskId: Type.String(), before: Type.Optional(Type.Unknown()) }),
+  { minor: 1, result: Type.Unknown() },
 );
 
 const LABEL = /^[A-Za-z0-9][\w./-]{0,127}$/;

@@ -29,6 +29,11 @@ export interface ActOptions extends MemberSelector {
    * time runs out. From 0 to 1. Default: 1.
    */
   readonly transitMax?: number;
+  /**
+   * How heavy the payload is, from 0 to 10,000. Each unit is expected to add half of a member's prepare time for weight 0, until
+   * measurements show less. Default: the payload's size in KiB, whose effect is only learned from measurements.
+   */
+  readonly weight?: number;
   /** Counts every selected enrolled member as invited, so that the action aborts if one is away or quarantined. Default: false. */
   readonly requireAll?: boolean;
   /**
@@ -201,8 +206,10 @@ export interface HandlerDelegateOptions extends Pick<GatherOptions, 'priority' |
   readonly members?: readonly string[];
   /** Only members with all of these labels. */
   readonly labels?: Readonly<Record<string, string>>;
-  /** Only members whose label `capability` has this value, or that offer or act on a contract of this name or type. */
+  /** Only members whose label `capability` has this value, that offer or act on a contract of this name or type, and the agent of this name. */
   readonly capability?: string;
+  /** Makes it a pipeline, as in `mesh.delegate`. The other options apply to each stage. It cannot be in a `ctx.race`. */
+  readonly stages?: readonly string[];
   /** The time limit in milliseconds. Default: 300,000. */
   readonly timeoutMs?: number;
 }
@@ -238,4 +245,12 @@ export interface MeshDelegateResult {
   readonly failures: readonly MemberFailure[];
   /** The milliseconds that it took. Null with `unknown`. */
   readonly durationMs: number | null;
+  /** In a pipeline, the stages that ran. The other fields are those of the last one, except that `durationMs` is their sum. */
+  readonly stages?: readonly PipelineStage[];
+}
+
+/** How one stage of a pipeline ended. */
+export interface PipelineStage extends Omit<MeshDelegateResult, 'stages'> {
+  /** The stage's entry in `stages`. */
+  readonly capability: string;
 }

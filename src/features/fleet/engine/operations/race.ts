@@ -5,7 +5,7 @@
  * The race is itself an operation, whose result is the winner's name. It is stored last, so a race that a crash interrupts is
  * decided again, in the same way. Its position derives from that of its first contestant.
  */
-import { CancelledError, checkArgument, InvalidOptionError, is } from '../../../../core/kernel/index.ts';
+import { CancelledError, checkArgument, getField, InvalidOptionError, is } from '../../../../core/kernel/index.ts';
 import { type Ending, operationIdentity, RACES } from '../core/index.ts';
 import type { BeginOperation, StartedOperation } from '../execution/execution-types.ts';
 import type { Execution } from '../execution/execution.ts';
@@ -69,7 +69,8 @@ export function trackWrappedCalls(execution: Execution, ctx: Record<(typeof WRAP
       if (operation === undefined) {
         (execution.invalidCalls ??= new Set()).add(promise);
       } else {
-        operation.wrapper = promise;
+        // A pipeline is several operations, so its first one must not stand for it in a race.
+        if (name !== 'delegate' || getField(args[1], 'stages') === undefined) operation.wrapper = promise;
         usesOf(promise)!.onUse = usesOf(operation.promise).onUse;
       }
       return promise;
@@ -171,7 +172,7 @@ function findOperation(execution: Execution, name: string, promise: unknown): St
   const operation = execution.created.findLast((one) => (one.wrapper ?? one.promise) === promise);
   if (operation !== undefined) return operation;
   throw refusal(
-    `${JSON.stringify(name)} must be the promise of ctx.step, sleep, waitForSignal, call or callAll itself, without then or an async function around it`,
+    `${JSON.stringify(name)} must be the promise of ctx.step, sleep, waitForSignal, call or callAll itself, without then or an async function around it, and no pipeline`,
   );
 }
 

@@ -4,9 +4,9 @@ import type { GatherChoice, GatherOptions } from '../../../../platform/gather-ty
 import type { JobRequest } from '../../users/jobs.ts';
 import type { MeshDelegateResult } from '../verb-types.ts';
 
-/** A client repeats this request until it has the whole result. A user's task has its own `op`, so that no node drops its user. */
+/** A client repeats this request until it has the whole result. A user's task and a later stage have their own `op`, so that no node drops `user` or `before`. */
 export interface DelegateRequest extends JobRequest {
-  readonly op: 'delegate' | 'user-delegate';
+  readonly op: 'delegate' | 'user-delegate' | 'stage-delegate';
   readonly wait: true;
   readonly task: Task;
 }
@@ -29,9 +29,12 @@ export interface Task {
   /** For a user that the task has from a handler: the key as given. See `findUnscopedTask`. */
   readonly commonKey?: string;
   readonly text: string;
+  /** The previous stage's answer. */
+  readonly before?: unknown;
   readonly from: string;
   readonly choice: GatherChoice;
   readonly admission: Pick<GatherOptions, 'priority' | 'approvedBy'>;
   readonly timeoutMs: number;
+  readonly waitsForShift?: boolean;
   readonly trace?: TraceContext | undefined;
 }

@@ -112,14 +112,15 @@ export class Delegations {
 
   /** Returns null if another request has begun the task first. */
   async #run(task: Task, run: string, signal: AbortSignal): Promise<MeshDelegateResult | null> {
-    const { key, user, text, from, admission, timeoutMs, trace } = task;
-    const data = { text, from, taskId: sha256Hex(key).slice(0, 32) };
+    const { key, user, text, before, from, admission, timeoutMs, waitsForShift = false, trace } = task;
+    const data = { text, from, taskId: sha256Hex(key).slice(0, 32), ...(before !== undefined && { before }) };
     const deadline = Date.now() + timeoutMs;
     const result = await runAttempts(task, async (number, choice, leftMs) => {
       const id = randomUUID();
       const state: { target?: GatherTarget; isTaken?: true } = {};
       const assign = async (target: GatherTarget): Promise<void> => {
-        const chosen = { id, member: target.name, node: target.node ?? null, deadline };
+        const shiftMs = waitsForShift ? (target.untilShiftMs ?? 0) : 0;
+        const chosen = { id, member: target.name, node: target.node ?? null, deadline: deadline + shiftMs };
         if (number === 1 && !(await this.#begin(task, run, target.isPerson === true ? { ...chosen, isPerson: true } : chosen))) {
           state.isTaken = true;
           throw new SkeinError('conflict', 'another request has begun the task');
@@ -127,7 +128,7 @@ export class Delegations {
         state.target = target;
       };
 
-      const request = { id, type: Delegate.type, data, from, user, choice, ...(trace && { trace }) };
+      const request = { id, type: Delegate.type, data, from, user, choice, waitsForShift, ...(trace && { trace }) };
       let ending: Ending;
       try {
         ending = readEnding(
@@ -221,6 +222,7 @@ export class Delegations {
   }
 }
 
-function digestOf({ text, choice }: Task): string {
-  return sha256Hex(canonicalJson(JSON.parse(JSON.stringify([text, choice])) as Json));
+function digestOf({ text, choice, before }: Task): string {
+  const identity = before === undefined ? [text, choice] : [text, choice, before];
+  return sha256Hex(canonicalJson(JSON.parse(JSON.stringify(identity)) as Json));
 }

@@ -44,7 +44,8 @@ export function callName(gather: string, agent: string, call: number): string {
 export function agentTarget(
   agent: Agent,
   flow: AgentCalls,
-  { type, data, choice, personTimeoutMs, user: asker }: GatherRequest,
+  { type, data, choice, personTimeoutMs, waitsForShift, user: asker }: GatherRequest,
+  nextShiftAt: number | null,
   cleanups: Cleanups,
   durable?: DurableGather,
 ): GatherTarget {
@@ -54,9 +55,13 @@ export function agentTarget(
   const isNotice = isPerson && choice !== undefined && type === Broadcast.type;
   // If this process is killed, nobody cancels the question, so it has to expire by itself.
   const lifetimeMs = isNotice ? NOTICE_MS : isPerson ? personTimeoutMs : undefined;
+  const untilShiftMs = nextShiftAt === null || isNotice ? 0 : Math.max(0, nextShiftAt - Date.now());
+  const delayMs = waitsForShift === true ? untilShiftMs : 0;
   const sendOptions = (): Pick<Input, 'options'> => {
     if (lifetimeMs === undefined && asker === undefined) return {};
-    const expiry = lifetimeMs !== undefined && { attributes: { [DEADLINE_ATTRIBUTE]: Math.ceil(Date.now() + lifetimeMs) } };
+    const expiry = lifetimeMs !== undefined && {
+      attributes: { [DEADLINE_ATTRIBUTE]: Math.ceil(Date.now() + delayMs + lifetimeMs) },
+    };
     return { options: { to, ...expiry, ...(asker !== undefined && { user: asker }) } };
   };
   let calls = 0;
@@ -81,6 +86,7 @@ export function agentTarget(
     idempotent: agent.isIdempotent,
     isAgent: true,
     ...(isPerson && { isPerson }),
+    ...(untilShiftMs > 0 && { untilShiftMs }),
     async call(signal) {
       const sent = flow.submit({ type, value: data as Json, to, ...identity(), ...activeTrace() });
       if (isNotice) return sent.then(() => null);

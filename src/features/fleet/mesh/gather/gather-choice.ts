@@ -6,14 +6,18 @@
 import { type Json, SkeinError } from '../../../../core/kernel/index.ts';
 import type { GatherChoice, GatherRequest, GatherTarget } from '../../../../platform/gather-types.ts';
 import type { AgentStatus } from '../../engine/core/index.ts';
-import type { Agent } from '../../engine/index.ts';
 import type { Answerers } from './answerers.ts';
 import { selectorNames } from '../cascade.ts';
 import type { MemberTask, Veto } from '../guard.ts';
-import { handlingMember } from '../members/member-info.ts';
+import { Broadcast } from '../../engine/definition/member-rules.ts';
+import { admittedShare, probationHandicap } from '../routing/probation.ts';
+import type { FindExclusion } from '../routing/routing-rules.ts';
 import { classSelectors } from '../members/declared-class.ts';
 import type { MeshMember } from '../types.ts';
 import { isExploring, type TaskRanks } from './task-ranks.ts';
+
+/** Each person's wait is computed a moment after the previous one's. */
+const SAME_SHIFT_MS = 30_000;
 
 type TargetRefusal = NonNullable<GatherTarget['refusal']>;
 type Selectable = Pick<MeshMember, 'name' | 'node' | 'kind' | 'labels' | 'actions' | 'offers' | 'idempotent' | 'class'> &
@@ -26,6 +30,7 @@ export interface ChoiceSource {
   readonly ended: AbortSignal;
   readonly createVeto: (task: MemberTask) => Promise<Veto>;
   readonly taskRanks: TaskRanks;
+  readonly findExclusion: FindExclusion | null;
 }
 
 /** Identifies a member in the whole mesh. */
@@ -39,6 +44,7 @@ export function isChosen({ members, labels = {}, capability, failed }: GatherCho
   const wanted = Object.entries(labels);
   const isCapable = (member: Selectable): boolean =>
     member.labels['capability'] === capability ||
+    (member.kind !== 'joined' && member.name === capability) ||
     [...member.offers, ...member.actions].some((type) => type === capability || type.split('.')[2] === capability);
   return (member) =>
     (named.size === 0 || [...classSelectors(member), ...selectorNames(member)].some((name) => named.has(name))) &&
@@ -71,12 +77,13 @@ export async function chooseJoined(
   const matching = (await joined.list(request.type, {})).filter(isChosen(choice));
   if (matching.length === 0) return [];
   const veto = await source.createVeto(memberTask(request));
-  const findRefusal = ({ name, state, breaker, role }: MeshMember): TargetRefusal | undefined => {
+  const findRefusal = (member: MeshMember): TargetRefusal | undefined => {
+    const { name, state, breaker, role } = member;
     if (state !== 'up') return { code: 'no-members', reason: 'it is quarantined' };
     if (request.admission !== undefined && breaker !== 'closed' && !(breaker === 'half-open' && role === 'lead')) {
       return { code: 'no-members', reason: 'its circuit breaker is open' };
     }
-    return denial(veto(name));
+    return exclusion(source, member) ?? denial(veto(name));
   };
   const ranked = matching.map((member) => ({ member, rank: rankOf(source, member, 0) })).toSorted(byRank);
   const ranks: Map<string, number> = new Map();
@@ -103,19 +110,20 @@ export async function chooseJoined(
  */
 export async function chooseTargets(
   source: ChoiceSource,
-  agents: readonly (readonly [Agent, GatherTarget])[],
+  agents: readonly (readonly [MeshMember, GatherTarget])[],
   readStatus: () => Promise<{ readonly agents: readonly AgentStatus[] }>,
   listed: readonly GatherTarget[],
 ): Promise<GatherTarget[]> {
   const { request, choice } = source;
   const matches = isChosen(choice);
-  const matching = agents.filter(([agent]) => matches(handlingMember(agent)));
+  const matching = agents.filter(([member]) => matches(member));
   const [veto, status] =
     matching.length === 0 ? [] : await Promise.all([source.createVeto({ ...memberTask(request), canWait: true }), readStatus()]);
-  const ownTargets = matching.map(([agent, target]): GatherTarget => {
-    const member = handlingMember(agent);
+  const ownTargets = matching.map(([member, target]): GatherTarget => {
     const own = status?.agents.find(({ name }) => name === member.name);
     const refusal =
+      exclusion(source, member) ??
+      offCall(source, member) ??
       denial(veto?.(member.name) ?? null) ??
       (own?.budget?.exhausted === true
         ? { code: 'over-budget', reason: `the budget of the agent ${member.name} is exhausted` }
@@ -127,8 +135,11 @@ export async function chooseTargets(
   const all = [...ownTargets, ...listed];
   if (all.length === 0) throw noMemberError(request.type, choice);
   if (choice.count === undefined) return all.map((target) => (target.refusal ? refusedTarget(target, target.refusal) : target));
-  const chosen = all
-    .filter(({ refusal }) => refusal === undefined)
+  const available = all.filter(({ refusal }) => refusal === undefined);
+  // People who are not on call are chosen only if nobody else can be, and then those whose shift starts first.
+  const soonestMs = available.reduce((ms, { untilShiftMs = 0 }) => Math.min(ms, untilShiftMs), Infinity);
+  const chosen = available
+    .filter(({ untilShiftMs = 0 }) => untilShiftMs <= soonestMs + (soonestMs === 0 ? 0 : SAME_SHIFT_MS))
     .toSorted(byRank)
     .slice(0, choice.count);
   for (const target of chosen) {
@@ -141,7 +152,19 @@ export async function chooseTargets(
 
 /** `busy` is the number of open messages of an agent. */
 function rankOf({ request, choice, taskRanks }: ChoiceSource, member: MeshMember, busy: number): number {
-  return choice.isTask === true ? taskRanks.rank(member, busy, isExploring(request.id)) : Math.random();
+  if (choice.isTask !== true) return Math.random() / admittedShare(member);
+  return taskRanks.rank(member, busy, isExploring(request.id), probationHandicap(member, request.id));
+}
+
+function exclusion({ findExclusion }: ChoiceSource, member: MeshMember): TargetRefusal | undefined {
+  const reason = findExclusion?.(member) ?? null;
+  return reason === null ? undefined : { code: 'no-members', reason };
+}
+
+/** A person without a next shift gets no task or question. A broadcast only goes to their inbox. */
+function offCall({ request }: ChoiceSource, { name, onCall }: MeshMember): TargetRefusal | undefined {
+  const isOff = onCall?.isOnCall === false && onCall.nextShiftAt === null && request.type !== Broadcast.type;
+  return isOff ? { code: 'no-members', reason: `their hours are off: skein mesh on-call ${name} HOURS sets others` } : undefined;
 }
 
 function tracked({ choice, taskRanks, ended }: ChoiceSource, target: GatherTarget): GatherTarget {

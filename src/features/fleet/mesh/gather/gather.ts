@@ -28,11 +28,13 @@ import type { GatherSession } from './gather-session.ts';
 import type { GatherWireRequest, OpenedSession } from './gather-wire.ts';
 import type { MeshAccounts } from '../accounts.ts';
 import { gatheredContracts, type HandlerOperation } from '../handler-methods.ts';
-import type { HandlerGatherOptions } from '../types.ts';
+import type { HandlerGatherOptions, MeshMember } from '../types.ts';
 import { startGather } from '../../../mesh/gather/engine.ts';
 import { activeTrace } from '../../../../platform/tracing/spans.ts';
 import type { Enrolment } from '../members/enrolment.ts';
 import { pickScope } from '../requests.ts';
+import { exclusionsFor, memberWithHours } from '../routing/routing-rules.ts';
+import type { Calibration, RoutingRules } from '../routing/routing-types.ts';
 import type { MeshHealth } from '../../../mesh/core/index.ts';
 
 export interface FleetGathersOptions {
@@ -42,6 +44,7 @@ export interface FleetGathersOptions {
   readonly joined: Answerers;
   readonly createVeto: ChoiceSource['createVeto'];
   readonly findAway: Enrolment['findAway'];
+  readonly rules: () => Promise<RoutingRules>;
   readonly health: () => Promise<MeshHealth>;
   readonly accounts: () => Promise<MeshAccounts>;
   readonly cluster?: Pick<ClusterNode, 'name' | 'fleet' | 'session' | 'nodes' | 'ask' | 'database' | 'cipher'> | undefined;
@@ -92,7 +95,7 @@ export class FleetGathers {
    * Runs a gather that a handler has started with `ctx.gather`. Its `agreeOn` is the name of a field of the answer, or `.` for
    * the whole answer.
    */
-  run(operation: HandlerOperation, signal: AbortSignal): Promise<unknown> {
+  run(operation: HandlerOperation, signal: AbortSignal, fields?: Pick<GatherRequest, 'waitsForShift'>): Promise<unknown> {
     const { id, type, data } = operation;
     const { agreeOn: field, ...options } = operation.options as HandlerGatherOptions;
     const closed = this.#closed.signal;
@@ -101,7 +104,7 @@ export class FleetGathers {
     const resultHash = contract?.resultHash;
     return startGather(
       {
-        request: () => ({ id, type, data, trace: activeTrace(), ...(resultHash !== undefined && { resultHash }) }),
+        request: () => ({ id, type, data, ...fields, trace: activeTrace(), ...(resultHash !== undefined && { resultHash }) }),
         source: (request, ended) => this.#targets(request, false, ended, this.#durable(operation, signal)),
         accept: acceptorFor(contract),
         closed,
@@ -142,6 +145,10 @@ export class FleetGathers {
     await Promise.all(offering.flatMap(({ plan }) => [0, 1].map((call) => flow.cancel(callName(id, plan.name, call)))));
   }
 
+  calibrate({ names }: Calibration): void {
+    this.#taskRanks?.calibrate(names);
+  }
+
   /**
    * Cancels all gathers. Call it while the flow is still open, because a call that is not cancelled would resume at the next
    * start.
@@ -170,12 +177,13 @@ export class FleetGathers {
     if (targets.length + (away?.length ?? 0) === 0) return null;
     this.#sessions.set(session, new GatherSession(targets, ended));
     ended.signal.addEventListener('abort', () => this.#sessions.delete(session));
-    const members = targets.map(({ name, node, labels, idempotent, isPerson, rank, refusal }) => ({
+    const members = targets.map(({ name, node, labels, idempotent, isPerson, untilShiftMs, rank, refusal }) => ({
       name,
       node,
       labels,
       idempotent,
       isPerson,
+      untilShiftMs,
       rank,
       refusal,
     }));
@@ -195,31 +203,45 @@ export class FleetGathers {
     const offering = agents.filter(({ offers }) => offers.some((one) => one.type === type));
     const contract = offering[0]?.offers.find((one) => one.type === type);
     const request = contract === undefined ? original : { ...original, data: acceptPayload(original.data, type, contract) };
-    const [{ agentTarget }, { checkAdmission, joinedTargets }, accounts] = await Promise.all([
+    const [{ agentTarget }, { checkAdmission, joinedTargets }, accounts, rules] = await Promise.all([
       import('./gather-agents.ts'),
       import('./gather-members.ts'),
       this.#options.accounts(),
+      this.#options.rules(),
     ]);
     if (!isLocal && durable === undefined) await accounts.admit(`the gather ${type}`);
     const { choice } = request;
+    const findExclusion = exclusionsFor(rules, request);
+    const isIncluded = (member: MeshMember): boolean => findExclusion === null || findExclusion(member) === null;
+    const included: Answerers = { ...joined, list: async (...args) => (await joined.list(...args)).filter(isIncluded) };
     const choosing = choice && {
       ...(await import('./gather-choice.ts')),
-      source: { request, choice, ended, createVeto: this.#options.createVeto, taskRanks: await this.#loadTaskRanks() },
+      source: {
+        request,
+        choice,
+        ended,
+        findExclusion,
+        createVeto: this.#options.createVeto,
+        taskRanks: await this.#loadTaskRanks(),
+      },
     };
     const toTargets = (answerers: Answerers): Promise<GatherTarget[]> =>
       joinedTargets(answerers, accounts, request, contract, ended);
     const [flow, joinedMembers, remoteMembers] = await Promise.all([
       this.#options.flow,
-      choosing?.chooseJoined(choosing.source, joined, toTargets) ?? toTargets(joined),
+      choosing?.chooseJoined(choosing.source, joined, toTargets) ?? toTargets(included),
       isLocal ? [] : this.#targetsOnOtherNodes(request, ended),
     ]);
     if (isLocal) return joinedMembers;
-    const agentTargets = offering.map((agent) => [agent, agentTarget(agent, flow, request, this.#cleanups, durable)] as const);
+    const agentTargets = offering.map((agent) => {
+      const member = memberWithHours(agent, rules);
+      return [member, agentTarget(agent, flow, request, member.onCall?.nextShiftAt ?? null, this.#cleanups, durable)] as const;
+    });
     const listed = [...joinedMembers, ...remoteMembers];
     const targets = (await choosing
       ?.chooseTargets(choosing.source, agentTargets, () => flow.status(), listed)
       .catch((error: unknown) => accounts.recordRefusal(request, error))) ?? [
-      ...agentTargets.map(([, target]) => target),
+      ...agentTargets.flatMap(([member, target]) => (isIncluded(member) ? [target] : [])),
       ...listed,
     ];
     // While the mesh is degraded, it admits only gathers that are important or small enough.
@@ -234,7 +256,7 @@ export class FleetGathers {
       offer: type,
       ...(capability !== undefined && { capability }),
     };
-    const away = await this.#options.findAway(selection, choice === undefined ? listed : undefined);
+    const away = await this.#options.findAway(selection, choice === undefined && findExclusion === null ? listed : undefined);
     const onVerdict = (reached: boolean): void => accounts.history.add({ operations: 1, reached: Number(reached) });
     return Object.assign(accounts.observeGather(request, targets, ended), { away, ...(choice === undefined && { onVerdict }) });
   }

@@ -60,12 +60,13 @@ export class HandlerTasks {
     const { priority, approvedBy, timeoutMs = TASK_TIMEOUT_MS } = operation.options as HandlerDelegateOptions;
     let assignment = (await this.#store(id, {})).begin?.assignment;
     let ending = LOST;
+    const waitsForShift = (operation.options as HandlerDelegateOptions).timeoutMs === undefined;
 
     if (assignment === undefined) {
       const assign = async (target: GatherTarget): Promise<void> => {
         assignment = await this.#begin(id, target, leftMs);
       };
-      const request = { id, type, data, from: agent, choice, trace: activeTrace() };
+      const request = { id, type, data, from: agent, choice, waitsForShift, trace: activeTrace() };
       const options = {
         timeoutMs: leftMs,
         signal,
@@ -76,7 +77,10 @@ export class HandlerTasks {
     } else if (assignment.isAgent === true) {
       // The time limit starts again, because an outage is not the agent's delay.
       const options = { members: [assignment.member], timeoutMs: leftMs };
-      ending = readEnding((await this.#gathers.run({ ...operation, options }, signal)) as GatherResult, timeoutMs);
+      ending = readEnding(
+        (await this.#gathers.run({ ...operation, options }, signal, { waitsForShift })) as GatherResult,
+        timeoutMs,
+      );
     }
     const { member, node, isIdempotent = false } = assignment!;
     return { id, member, node, ...ending, isIdempotent };

@@ -10,6 +10,7 @@ import { Ask, Broadcast, Delegate } from '../../engine/definition/member-rules.t
 import { Escalation } from '../../engine/definition/conflict-contracts.ts';
 import { agent, NonRetryableError } from '../../engine/definition/agent.ts';
 import type { FlowServices, RunIo } from '../../engine/execution/run-services.ts';
+import { checkOnCall, type OnCall } from '../routing/on-call-hours.ts';
 
 /** The attribute of a question that says when nobody needs its answer any more, in milliseconds since the epoch. */
 export const DEADLINE_ATTRIBUTE = 'skein.deadline';
@@ -26,6 +27,11 @@ export interface PersonOptions<F extends readonly Contract[] = readonly Contract
   readonly role?: 'operator' | 'approver';
   /** Only these holders of the role may answer, named as `GET /api/v1/me` names them. Default: all of them. */
   readonly people?: readonly string[];
+  /**
+   * When the person is on call, such as `{ hours: 'mon-fri 9:00-17:00', timeZone: 'Europe/Berlin' }`. At other times they get a task
+   * or question only if nobody else can take it, and its default time limit starts with their next shift. Default: always.
+   */
+  readonly onCall?: OnCall;
 }
 
 /** The data of the signal that ends a question. `by` is the authenticated name of its sender. */
@@ -45,10 +51,12 @@ export function person<
   checkArgument('person', 'name', name, is.text);
   checkOptions<PersonOptions>(`person ${name}`, options, {
     offers: is.listOf(aContract, 1),
+    onCall: is.object,
     role: is.oneOf('operator', 'approver'),
     people: is.listOf(is.matching(/^[!-~]{1,100}$/, 'a name as GET /api/v1/me returns it, such as ada@example.com'), 1, 100),
   });
   const { role = 'operator', people } = options;
+  const onCall = options.onCall && checkOnCall(`person ${name}`, options.onCall);
   const offers: readonly Contract[] = [...(options.offers ?? [Ask, Delegate, Broadcast, Escalation])];
   const forms = Object.fromEntries(offers.map((contract) => [contract.type, describeForm(name, contract)]));
   const create = (deadline?: unknown): Agent =>
@@ -57,7 +65,7 @@ export function person<
   // A handler cannot read its message's attributes, so each run gets a handler that knows the deadline.
   const run = (payload: AgentPayload, io: RunIo, flow: FlowServices): unknown =>
     create(payload.attributes?.[DEADLINE_ATTRIBUTE]).run(payload, io, flow);
-  const plan = { ...base.plan, person: { role, ...(people && { people: [...people] }), forms } };
+  const plan = { ...base.plan, person: { role, ...(people && { people: [...people] }), ...(onCall && { onCall }), forms } };
   return { ...base, plan, run } as unknown as Agent<readonly [], readonly [], F>;
 }
 

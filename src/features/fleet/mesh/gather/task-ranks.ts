@@ -29,11 +29,16 @@ export class TaskRanks {
   #totalMs = 0;
 
   /** Lower is better. `queued` is the number of open messages of an agent. */
-  rank({ name, kind, breaker, impedanceMs }: MeshMember, queued: number, explores: boolean): number {
+  rank({ name, kind, breaker, impedanceMs }: MeshMember, queued: number, explores: boolean, handicap = 1): number {
     const answerMs = explores ? 1 : (this.#answerMs.get(name) ?? this.#meanMs + (impedanceMs ?? 0));
     const tasks = 1 + Math.max(queued, this.#openTasks.get(name) ?? 0);
-    const expectedMs = answerMs * tasks * (1 + JITTER * Math.random());
+    const expectedMs = answerMs * tasks * handicap * (1 + JITTER * Math.random());
     return expectedMs + (breaker === 'closed' ? 0 : TRIPPED) + (kind === 'person' ? PERSON : 0);
+  }
+
+  /** Discards the answer times of these members, or of all. */
+  calibrate(names: Iterable<string> = this.#answerMs.keys()): void {
+    for (const name of names) this.#forget(name);
   }
 
   /** Counts the member as a candidate until the gather has ended. */

@@ -51,6 +51,7 @@ function publicMember(info: MemberInfo, isCluster: boolean): MeshMember {
     class: info.class,
     clockOffsetMs,
     clockBoundMs,
+    ...(info.probationUntil !== undefined && info.probationUntil > Date.now() && { probationUntil: info.probationUntil }),
     ...(info.roundTripMs !== undefined && { roundTripMs: info.roundTripMs }),
   };
 }

@@ -160,6 +160,8 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
         this.#sector.store.touch();
         return names.length > 0 ? emit({ type: 'tripped', names }) : undefined;
       }
+      case 'calibrate':
+        return this.#sector.roster.calibrate(input.names);
       case 'isolate':
         this.#sector.roster.isolateName(input.name, {
           reason: input.reason,
@@ -324,7 +326,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
       const taken: string[] = [];
       for (const spec of message.members) {
         const verdict = this.#options.screen?.(host, spec.name) ?? null;
-        const hasJoined = verdict !== 'refused' && roster.join(host, spec);
+        const hasJoined = verdict !== 'refused' && roster.join(host, spec, this.#options.probationUntil?.(spec.name));
         if (hasJoined && verdict !== null) roster.setSharedQuarantine(spec.name, verdict);
         (hasJoined ? members : taken).push(spec.name);
       }

@@ -86,6 +86,7 @@ export class Listing {
       ...impedance(delayMs, prepareMs),
       clockOffsetMs: host.offsetMs - (root?.offsetMs ?? 0),
       clockBoundMs: host.boundMs + (root?.boundMs ?? 0),
+      ...(member.probationUntil > 0 && { probationUntil: member.probationUntil }),
       ...(path !== undefined && { roundTripMs: 2 * path.delayMs }),
     };
   }
@@ -117,7 +118,7 @@ function isLead(member: Member): boolean {
 function isSimilar(a: Member, b: Member): boolean {
   const isEqual = (x: object, y: object): boolean => x === y || JSON.stringify(x) === JSON.stringify(y);
   const isTogether = a.host === b.host && a.cluster === b.cluster && a.quarantine === b.quarantine;
-  return isTogether && isEqual(a.actions, b.actions) && isEqual(a.labels, b.labels);
+  return isTogether && a.probationUntil === b.probationUntil && isEqual(a.actions, b.actions) && isEqual(a.labels, b.labels);
 }
 
 /** Rounds to microseconds, which keeps messages short. */

@@ -156,6 +156,8 @@ export interface CoordinatorOptions extends RootOptions {
   readonly redactReason?: (operation: string) => string | null;
   /** Lets the driver refuse a member that joins, or give it a quarantine that the driver stores for all nodes. */
   readonly screen?: (host: string, name: string) => Quarantine | 'refused' | null;
+  /** When the probation of a member that joins ends, or 0 if it has none. */
+  readonly probationUntil?: (name: string) => number;
 }
 
 export type CoordinatorInput =
@@ -186,6 +188,8 @@ export type CoordinatorInput =
   | { readonly type: 'stop'; readonly id: string; readonly reason: string }
   /** The outcomes of a scatter-gather's calls, for the circuit breakers. */
   | { readonly type: 'answered'; readonly calls: readonly { readonly name: string; readonly isFault: boolean }[] }
+  /** Discards the measurements of these members, or of all. */
+  | { readonly type: 'calibrate'; readonly names: readonly string[] | undefined }
   /** Quarantines a name on this node until it is healed. */
   | { readonly type: 'isolate'; readonly name: string; readonly reason: string; readonly conflict?: MemberConflict }
   /** Replaces open conflicts, or ends them and their members' quarantines. */

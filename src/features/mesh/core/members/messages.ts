@@ -9,6 +9,7 @@
  * sender's clock unless noted.
  */
 import type { Json } from '../../../../core/kernel/index.ts';
+import type { Load } from './payload-weight.ts';
 import type {
   ActCounts,
   ActRequest,
@@ -215,6 +216,7 @@ export type RootToSector =
       readonly id: string;
       readonly selection: MemberSelection & { readonly action: string };
       readonly obeysBreakers?: boolean;
+      readonly load?: Load;
       /** Asks for the `PresenceChange` messages ahead of the offer. */
       readonly wantsPresence?: boolean;
       readonly required?: MemberScope;

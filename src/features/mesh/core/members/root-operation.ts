@@ -17,6 +17,7 @@ import { admissionRefusal, type Census } from './health.ts';
 import { chunks } from './link.ts';
 import type { StoreEffect, StoreInput } from './machines.ts';
 import type { MeshFailure, Offer, OutcomeCounts, RemoteDelays, Resumed, RootToSector, SectorToRoot } from './messages.ts';
+import { toLoad } from './payload-weight.ts';
 import { findAway, type Names, NO_NAMES } from './presence.ts';
 import { countReported, buildActResult } from './result.ts';
 import type {
@@ -157,6 +158,7 @@ export class RootOperation {
       const selection = { action, ...(members && { members }), ...(labels && { labels }), ...(except && { except }) };
       const options = {
         obeysBreakers: priority !== undefined,
+        load: toLoad(this.#request!.request),
         ...(this.#enrolled.length > 0 && { wantsPresence: true }),
         ...(requireAll === true && scope && { required: scope }),
         ...(isDelivery === true && { isDelivery }),

@@ -4,7 +4,7 @@
  * has a circuit breaker, which is "tripped" until its `openUntil` time.
  *
  * In this file, a member's "lead" is its lead time: how far ahead of a deadline it must start preparing. It is the member's usual
- * prepare time multiplied by a learned safety ratio.
+ * prepare time, scaled to the payload's weight and multiplied by a learned safety ratio.
  */
 import { naturalExp, naturalLog } from '../../../../core/kernel/math.ts';
 import { CLUSTER } from '../breakers.ts';
@@ -12,6 +12,7 @@ import { clampLog, quantileStep } from '../quantiles.ts';
 import { type Cluster, Clusters } from './clusters.ts';
 import { LOST_MS } from './health.ts';
 import type { HostResult } from './messages.ts';
+import { type Load, NO_FIT, NO_LOAD, refit, scaleFor, type WeightFit } from './payload-weight.ts';
 import type { MemberConflict, MemberSelection, MemberSpec, Quarantine, SectorHealthReport, SectorRecord } from './types.ts';
 
 const FAULTS_BEFORE_QUARANTINE = 3;
@@ -40,6 +41,10 @@ export interface Member {
   readonly measuredMs: number[];
   /** The recent peak of how long this node has waited for a vote of its host, for each action. Null before its first. */
   waitedMs: number[] | null;
+  /** For each action, how its times depend on the payload's weight. Null until it has prepared a payload with a weight. */
+  fits: WeightFit[] | null;
+  /** When its probation ends, or 0. */
+  readonly probationUntil: number;
   /** The number of faults since its last commit. */
   faults: number;
   readonly cluster: Cluster;
@@ -77,6 +82,18 @@ function withoutMemberText({ reason, conflict }: Quarantine): Quarantine {
  */
 function durationGroup(action: string, usualMs: number): string {
   return `${Math.floor(naturalLog(usualMs + NOISE_MS))} ${action}`;
+}
+
+/** Learns from a prepare time under another load than the member's last, and converts its times for the action to that load. */
+function rescale(member: Member, index: number, load: Load, sampleMs: number): void {
+  const before = member.fits?.[index] ?? NO_FIT;
+  if (load.log === before.log) return;
+  const fit = refit(before, load, member.measuredMs[index]!, sampleMs);
+  const scale = scaleFor(fit, load);
+  member.measuredMs[index]! *= scale;
+  if (member.waitedMs !== null) member.waitedMs[index]! *= scale;
+  member.fits ??= member.actions.map(() => NO_FIT);
+  member.fits[index] = { ...fit, log: load.log };
 }
 
 export class Roster {
@@ -139,7 +156,7 @@ export class Roster {
   }
 
   /** Adds a member. Returns false if the name is taken. */
-  join(host: string, { name, actions, labels = NO_LABELS, pool }: MemberSpec): boolean {
+  join(host: string, { name, actions, labels = NO_LABELS, pool }: MemberSpec, probationUntil = 0): boolean {
     if (this.#members.has(name)) return false;
     const measuredMs = actions.map(() => Number.NaN);
     const quarantine = this.#quarantines.get(name) ?? null;
@@ -153,6 +170,8 @@ export class Roster {
       labels,
       measuredMs,
       waitedMs: null,
+      fits: null,
+      probationUntil,
       faults: 0,
       cluster,
       quarantine,
@@ -298,23 +317,35 @@ export class Roster {
     );
   }
 
+  /** Discards the measurements of these members, or of all. In their next operation, they start to prepare at once. */
+  calibrate(names: readonly string[] | undefined): void {
+    if (names === undefined) this.#safetyRatios.clear();
+    for (const member of this.#resolveTargets(names)) {
+      member.measuredMs.fill(Number.NaN);
+      member.waitedMs = null;
+      member.fits = null;
+    }
+  }
+
   /** Returns each member's lead in milliseconds, or null for a member without a measurement. */
-  leadsMs(members: readonly Member[], action: string): (number | null)[] {
+  leadsMs(members: readonly Member[], action: string, load: Load = NO_LOAD): (number | null)[] {
     return members.map((member) => {
       const index = member.actions.indexOf(action);
-      const usualMs = member.measuredMs[index]!;
+      const scale = scaleFor(member.fits?.[index] ?? NO_FIT, load);
+      const usualMs = member.measuredMs[index]! * scale;
       if (Number.isNaN(usualMs)) return null;
       const spread = this.#safetyRatios.get(durationGroup(action, usualMs));
       const ratio = spread === undefined ? PRIOR_RATIO : naturalExp(spread.logRatio);
-      const limitMs = WAIT_RATIO_MAX * member.waitedMs![index]! + NOISE_MS;
+      const limitMs = WAIT_RATIO_MAX * member.waitedMs![index]! * scale + NOISE_MS;
       return Math.ceil(Math.min((usualMs + NOISE_MS) * ratio - NOISE_MS, limitMs));
     });
   }
 
   /** Updates a member's prepare time and fault count from its result. Returns true if the member is newly quarantined. */
-  observe(member: Member, action: string, result: HostResult, waitedMs: number): boolean {
+  observe(member: Member, action: string, result: HostResult, waitedMs: number, load: Load = NO_LOAD): boolean {
     const index = member.actions.indexOf(action);
     if (result.prepareMs !== undefined) {
+      rescale(member, index, load, Math.min(result.prepareMs, waitedMs + NOISE_MS));
       member.measuredMs[index] = this.#learn(action, member.measuredMs[index]!, result.prepareMs);
       member.waitedMs ??= member.actions.map(() => 0);
       member.waitedMs[index] = Math.max(waitedMs, WAIT_DECAY * member.waitedMs[index]!);

@@ -27,6 +27,7 @@ import {
   type SectorToRoot,
   VOTE_INTERVAL_MS,
 } from './messages.ts';
+import { type Load, NO_LOAD } from './payload-weight.ts';
 import type { Names } from './presence.ts';
 import { countOutcomes, isException } from './result.ts';
 import { type Commit, isQuarantined, type Member, type Roster } from './roster.ts';
@@ -84,6 +85,7 @@ export class SectorRun {
   forgetAt: number;
   readonly #sector: Sector;
   readonly #action: string;
+  readonly #load: Load;
   readonly #groups = new Map<string, Group>();
   /** The links to roots that wait for the report, each with the decision that it sent. */
   readonly #reportTo = new Map<RootLink, Decide>();
@@ -117,6 +119,7 @@ export class SectorRun {
     this.via = via;
     this.id = id;
     this.#action = selection.action;
+    this.#load = invite.load ?? NO_LOAD;
     this.forgetAt = now + RETENTION_MS;
     const matching = sector.roster.select(selection);
     const healthy = this.#isResolution ? matching : matching.filter((member) => !isQuarantined(member));
@@ -150,7 +153,7 @@ export class SectorRun {
       }
       const { delayMs, slowDelayMs } = sector.hosts.links.get(host)!;
       downMs = Math.max(downMs, slowDelayMs);
-      for (const each of sector.roster.leadsMs(members, this.#action)) {
+      for (const each of sector.roster.leadsMs(members, this.#action, this.#load)) {
         isCold ||= each === null;
         leadMs = Math.max(leadMs, 2 * delayMs + (each ?? 0));
       }
@@ -215,7 +218,7 @@ export class SectorRun {
       this.#held.set(host, {
         ...common,
         members: group.members.map((member) => member.name),
-        leadsMs: this.#sector.roster.leadsMs(group.members, this.#action),
+        leadsMs: this.#sector.roster.leadsMs(group.members, this.#action, this.#load),
         readyBy: plan.votesBy - clock.offsetMs - this.via.link.delayMs - link.delayMs,
         ...(group.remote !== undefined && { remote: group.remote }),
       });
@@ -458,7 +461,7 @@ export class SectorRun {
     const { reason } = reported;
     const result = reason === undefined ? reported : { ...reported, reason: options.redactReason?.(this.id) ?? reason };
     const { name, fault, conflict: type, reason: detail = '' } = result;
-    const isNewlyQuarantined = roster.observe(member, this.#action, result, this.#groups.get(member.host)!.waitedMs);
+    const isNewlyQuarantined = roster.observe(member, this.#action, result, this.#groups.get(member.host)!.waitedMs, this.#load);
     if (type !== undefined) {
       const sector = roster.clusters.sector.name;
       const origin = { action: this.#action, operation: this.id, at: now };

@@ -96,6 +96,8 @@ export interface MemberInfo {
   readonly clockBoundMs: number;
   /** For a remote member, the usual round trip to its node. */
   readonly roundTripMs?: number;
+  /** When its probation ends, on its node's wall clock. It may have passed. */
+  readonly probationUntil?: number;
   /** In a `grouped` survey: further members that differ from this one only in their name and what follows from `prepareMs`. */
   readonly peers?: readonly (readonly [name: string, prepareMs: number | null])[];
 }
@@ -278,6 +280,9 @@ export interface ActRequest extends MemberSelection {
   /** The largest shares of invited members that may be in conflict, and that may not have voted at the decision. Default 1. */
   readonly conflictMax?: number;
   readonly transitMax?: number;
+  /** The weight of the payload, as the caller states it. Without it, the payload's size in whole KiB stands for it. */
+  readonly weight?: number;
+  readonly sizeKiB?: number;
   /** How far from T a commit counts as inside the window, in milliseconds. Default 50. */
   readonly windowMs?: number;
   /**
