@@ -69,6 +69,5 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a call between fleets', 
     await second.cancel(cancelled.id);
     await expect(ops.result(started[1].id)).rejects.toMatchObject({ code: 'cancelled' });
     expect(started).toHaveLength(2);
-    await ops.close();
   });
 });

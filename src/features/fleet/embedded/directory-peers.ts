@@ -27,13 +27,13 @@ export class DirectoryPeers implements Peers {
   }
 
   async offering(type: string): Promise<string[]> {
-    const listed = offeringFleets(this.#home, this.#fleet, type, false);
-    return listed.length > 0 ? listed : offeringFleets(this.#home, this.#fleet, type, true);
+    const listed = offeringFleets(this.#home, this.#fleet, type, 'none');
+    return listed.length > 0 ? listed : offeringFleets(this.#home, this.#fleet, type, 'readable');
   }
 
   /** Ignores `holdsBids`, because the retry of a dead letter makes an earlier call again. */
   async findUnawarded({ type, idempotencyKey }: UnawardedCall): ReturnType<Peers['findUnawarded']> {
-    const offerers = (): string[] => offeringFleets(this.#home, this.#fleet, type, true);
+    const offerers = (): string[] => offeringFleets(this.#home, this.#fleet, type, 'readable');
     return findShardRequest({ home: this.#home, fleet: this.#fleet, type, idempotencyKey, offerers });
   }
 

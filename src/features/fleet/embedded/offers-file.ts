@@ -24,14 +24,14 @@ export function publishOffers(home: string, { name, offers }: FleetDefinition): 
 }
 
 /**
- * The fleets, besides `except`, that offered the contract when they last started, sorted by name. `withUnlisted` adds those
- * without the file, which takes much longer.
+ * The fleets, besides `except`, that offered the contract when they last started, sorted by name. Reading the stores of the
+ * `unlisted` ones, which lack the file, takes much longer. With `all`, a store that cannot be read is an error.
  */
-export function offeringFleets(home: string, except: string, type: string, withUnlisted: boolean): string[] {
+export function offeringFleets(home: string, except: string, type: string, unlisted: 'none' | 'readable' | 'all'): string[] {
   const read = (id: string): FleetOffers | null => {
     const path = join(home, 'hosts', id, FILE);
     if (existsSync(path)) return JSON.parse(readFileSync(path, 'utf8')) as FleetOffers;
-    return withUnlisted ? readStoredOffers(join(home, 'hosts', id, 'store.db')) : null;
+    return unlisted === 'none' ? null : readStoredOffers(join(home, 'hosts', id, 'store.db'), unlisted === 'readable');
   };
   return namesIn(join(home, 'hosts'))
     .flatMap((id) => read(id) ?? [])

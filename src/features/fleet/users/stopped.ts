@@ -21,6 +21,7 @@ import { stateKey } from '../engine/core/state.ts';
 import { findShardsOffering } from '../../../migrations/features/fleet/shards/shard-stores.ts';
 import { fileBacklog } from '../backlog/file.ts';
 import { connectInHome } from '../client/connection.ts';
+import { offeringFleets } from '../embedded/offers-file.ts';
 import type { StoredOutline } from '../inspect/source.ts';
 import { FleetMemory, WITHOUT_MODELS } from '../memory/fleet-memory.ts';
 import { partitionDirectory, partitionHost, shardName } from '../names.ts';
@@ -94,11 +95,12 @@ export function embeddedOutlines(home: string): StoredOutline[] {
 
 /** The embedded fleets, besides `except`, that offer a contract, and the stored shards that did. */
 export function findOfferers(home: string, except: string, type: string): Offerers {
-  const all = embeddedOutlines(home);
-  const offering = all.filter(({ agents }) => agents.some(({ offers }) => offers?.includes(type) === true));
+  // The shard `fleet-NAME` belongs to that fleet, which erases it itself.
+  const isFleetShard = (name: string): boolean =>
+    name.startsWith(shardName('')) && existsSync(partitionDirectory(home, name.slice(shardName('').length), 0));
   return {
-    fleets: offering.map(({ name }) => name).filter((name) => name !== except),
-    shards: findShardsOffering(home, type).filter((name) => !all.some((one) => shardName(one.name) === name)),
+    fleets: offeringFleets(home, except, type, 'all'),
+    shards: findShardsOffering(home, type).filter((name) => !isFleetShard(name)),
   };
 }
 

@@ -3,12 +3,11 @@
  * a random id, and the callee stored it as the idempotency key `shard/<id>`. This finds the request of a call that is still open,
  * so that the call continues with the same fleet and key. The store is only read, so every attempt finds the same.
  */
-import { hash } from 'node:crypto';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { HOST_ACTOR } from '../../../../core/contracts/host.ts';
 import { Dedupe, KEYS_STATE_TABLE, parseReply } from '../../../../core/host/dedupe.ts';
-import { type Json, StorageError } from '../../../../core/kernel/index.ts';
+import type { Json } from '../../../../core/kernel/index.ts';
 import type { StoredWrite, StoreQuery } from '../../../../core/ports/index.ts';
 import { type Envelope, messageIdentityKey } from '../../../../core/protocol/index.ts';
 import type { Answered, Award } from '../../../../features/fleet/calls/peers.ts';
@@ -16,11 +15,8 @@ import { NonRetryableError } from '../../../../features/fleet/engine/index.ts';
 import { shardName } from '../../../../features/fleet/names.ts';
 import { hostAddress, hostId } from '../../../../platform/host-address.ts';
 import { EmptyStoreError, queryStore } from '../../../../runtime/embedded/store/reading.ts';
+import { DEFAULT_GROUP, loadShardValue, SHARD_ACTOR } from '../shards/shard-stores.ts';
 import { userOfCaller } from './shard-callers.ts';
-
-const REALM = 'fleet';
-const ACTOR = 'fleet';
-const PAYLOAD_FILE = /^file:(\d+-[0-9a-f]{8}-([0-9a-f]{64})\.json)$/;
 
 /** `fence` counts the assignments, `holder` is the address of the shard that has the request, and `tried` names earlier ones. */
 interface Request {
@@ -59,10 +55,10 @@ export function findShardRequest(call: OpenCall): Award | Answered | null {
   const { asked, at, fence, holder, tried, end } = request;
   const offerers = call.offerers();
   const fleetOf = (shard: string | undefined): string | undefined =>
-    offerers.find((name) => shard === shardName(name) || shard?.startsWith(hostAddress(REALM, shardName(name))) === true);
+    offerers.find((name) => shard === shardName(name) || shard?.startsWith(hostAddress(DEFAULT_GROUP, shardName(name))) === true);
   if (end?.status === 'done') {
     const callee = fleetOf(end.by);
-    return { result: loadValue(home, end.result), by: callee === undefined ? end.by : shardName(callee) };
+    return { result: loadShardValue(home, end.result), by: callee === undefined ? end.by : shardName(callee) };
   }
   // Any other failure means that no shard answered, as when the callee was upgraded first. The call is then still open there.
   if (end?.code === 'rejected') return fail(end.detail);
@@ -81,7 +77,7 @@ export function findShardRequest(call: OpenCall): Award | Answered | null {
 
 /** The shard's host kept the reply to each idempotency key, which has the id of the request. */
 function readRequest(home: string, fleet: string, idempotencyKey: string): { id: string; request: Request | undefined } | null {
-  const path = join(home, 'hosts', hostId(REALM, shardName(fleet)), 'store.db');
+  const path = join(home, 'hosts', hostId(DEFAULT_GROUP, shardName(fleet)), 'store.db');
   const read = (query: StoreQuery): readonly StoredWrite[] => {
     try {
       return existsSync(path) ? queryStore(path, [query])[0]! : [];
@@ -95,27 +91,17 @@ function readRequest(home: string, fleet: string, idempotencyKey: string): { id:
   const keys = new Dedupe({ read: () => {}, secret: () => '', cacheMax: undefined });
   keys.loadState(JSON.parse(state.value) as Json);
 
-  const source = hostAddress(REALM, shardName(fleet));
+  const source = hostAddress(DEFAULT_GROUP, shardName(fleet));
   // After a refusal, a halt or a cancellation, the call was made again under a key that names the earlier message or request.
   for (let key = idempotencyKey; ;) {
     const envelope = { type: 'fleet.intent.ask.v1', source, audience: source, idempotencyKey: key } as Envelope;
     const reply = parseReply(read(keys.keyQuery(messageIdentityKey({ idempotencyField: null }, envelope))!), 0);
     if (reply === null) return null;
     const { id, message } = JSON.parse(reply) as { readonly id?: string; readonly message: string };
-    const [record] = id === undefined ? [] : read({ room: ACTOR, table: 'need', keys: [id] });
+    const [record] = id === undefined ? [] : read({ room: SHARD_ACTOR, table: 'need', keys: [id] });
     const request = record && (JSON.parse(record.value) as Request);
     const isReleased = request?.end?.status === 'failed' && (request.end.code === 'halted' || request.end.code === 'cancelled');
     if (id !== undefined && !isReleased) return { id, request };
     key = `after ${id ?? message}`;
   }
-}
-
-/** A value is its JSON or, if it is large, the name of a file. */
-function loadValue(home: string, text: string): unknown {
-  const [, name, digest] = PAYLOAD_FILE.exec(text) ?? [];
-  if (name === undefined) return JSON.parse(text);
-  const path = join(home, 'shard-payloads', name);
-  const json = readFileSync(path, 'utf8');
-  if (hash('sha256', json) !== digest) throw new StorageError(`${path} does not match its hash`, { code: 'blob-damaged' });
-  return JSON.parse(json);
 }

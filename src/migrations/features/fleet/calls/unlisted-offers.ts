@@ -4,16 +4,16 @@ import { StoreError } from '../../../../core/ports/store.ts';
 import type { FleetOffers } from '../../../../features/fleet/embedded/offers-file.ts';
 import { FLOW_ACTOR } from '../../../../features/fleet/engine/core/index.ts';
 import type { StoredOutline } from '../../../../features/fleet/inspect/source.ts';
-import { queryStore } from '../../../../runtime/embedded/store/reading.ts';
+import { EmptyStoreError, queryStore } from '../../../../runtime/embedded/store/reading.ts';
 
-/** Null if the store is not a fleet's, or if this process cannot read it. */
-export function readStoredOffers(path: string): FleetOffers | null {
+/** Null if the store is not a fleet's, or if `skipsUnreadable` is set and this process cannot read it. */
+export function readStoredOffers(path: string, skipsUnreadable: boolean): FleetOffers | null {
   try {
     const [record] = existsSync(path) ? queryStore(path, [{ room: FLOW_ACTOR, table: 'outline', keys: [FLOW_ACTOR] }])[0]! : [];
     const outline = record && (JSON.parse(record.value) as StoredOutline);
     return outline?.isFleet === true ? { name: outline.name, offers: outline.agents.flatMap(({ offers = [] }) => offers) } : null;
   } catch (error) {
-    if (error instanceof StoreError) return null;
+    if (error instanceof (skipsUnreadable ? StoreError : EmptyStoreError)) return null;
     throw error;
   }
 }
