@@ -20,6 +20,7 @@ export type {
   CascadeResult,
   HandlerDelegateOptions,
   HandlerGatherOptions,
+  PipelineStage,
 } from '../features/fleet/engine/definition/mesh-types.ts';
 export {
   Ask,
@@ -47,6 +48,8 @@ export type {
   MeshTextOptions,
 } from '../features/fleet/mesh/verb-types.ts';
 export type { CurrentValueInfo, MemberConflict, MeshHealth, SectorHealthReport } from '../features/mesh/core/members/types.ts';
+export type { ClassExclusion, MeshRoutingMethods } from '../features/fleet/mesh/routing/routing-types.ts';
+export type { OnCall } from '../features/fleet/mesh/routing/on-call-hours.ts';
 export type { GatherMethod } from '../features/fleet/mesh/gather/gather-method.ts';
 export type {
   Gather,

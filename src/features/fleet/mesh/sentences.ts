@@ -10,6 +10,14 @@ import type { MeshHealth } from '../../mesh/core/index.ts';
 import type { Call, Scope } from '../../mesh/natural-language/calls.ts';
 import { LENGTH_MAX, nearestCommands, parseSentence, type Reading } from '../../mesh/natural-language/grammar.ts';
 import { selectorNames } from './cascade.ts';
+import { parseExclusion } from './routing/routing-methods.ts';
+import {
+  describeHours,
+  describeRoutingChange,
+  isRoutingChange,
+  type RoutingChange,
+  runRoutingChange,
+} from './routing/routing-sentences.ts';
 import type { FleetMesh, MeshMember } from './types.ts';
 
 const SHOWN_MAX = 10;
@@ -49,7 +57,7 @@ export interface MeshConversation {
   /** What "it" and "them" refer to. */
   readonly topic: readonly string[];
   /** The changes that a confirmation will run. */
-  readonly plan: readonly (Change | TextChange)[];
+  readonly plan: readonly (Change | TextChange | RoutingChange)[];
 }
 
 /**
@@ -93,14 +101,15 @@ export async function answerSentence(
           `${change.method === 'heal' ? 'released' : 'quarantined'}: ${formatNames(await mesh[change.method](change.names)) || 'no member'}`,
         ];
   const results: (readonly string[])[] = [];
-  for (const change of plan) results.push(await run(change));
+  for (const change of plan) results.push(await (isRoutingChange(change) ? runRoutingChange(mesh, change) : run(change)));
   return { says: [...says, ...results.flat()], topic, plan: [] };
 }
 
 /** A snapshot of the mesh, against which one sentence is parsed and answered. */
 class SentenceInterpreter {
   topic: readonly string[];
-  readonly plan: (Change | TextChange)[] = [];
+  readonly plan: (Change | TextChange | RoutingChange)[] = [];
+  readonly #all: readonly MeshMember[];
   readonly #members: readonly MeshMember[];
   readonly #health: MeshHealth;
   readonly #known: ReadonlySet<string>;
@@ -112,6 +121,7 @@ class SentenceInterpreter {
 
   constructor(members: readonly MeshMember[], health: MeshHealth, topic: readonly string[]) {
     this.#members = members.filter(({ sector }) => sector !== undefined);
+    this.#all = members;
     this.#health = health;
     this.#known = new Set([...this.#members.flatMap(selectorNames), ...health.sectors.map(({ name }) => name)]);
     this.#handling = new Set(members.flatMap(({ name, sector }) => (sector === undefined ? name : [])));
@@ -165,7 +175,16 @@ class SentenceInterpreter {
       this.plan.push({ method: tool, ...this.#sending, text, ...(names && { names }) });
       return [];
     }
+    if (tool === 'exclude' || tool === 'include') {
+      this.plan.push({ method: tool, exclusion: parseExclusion(tool, call.input.class, call.input.capability) });
+      return [];
+    }
+    if (tool === 'calibrate') {
+      this.plan.push({ method: tool });
+      return [];
+    }
     if (this.plan.length > 0) throw unclearError('only another change can follow a change: say the rest after confirming it');
+    if (tool === 'on_call') return describeHours(this.#all);
     if (tool === 'slowest') {
       const slowest = this.#members.toSorted((a, b) => (b.impedanceMs ?? 0) - (a.impedanceMs ?? 0)).slice(0, 3);
       this.topic = slowest.map(({ name }) => name);
@@ -199,7 +218,8 @@ class SentenceInterpreter {
     ];
   }
 
-  describe(change: Change | TextChange): string {
+  describe(change: Change | TextChange | RoutingChange): string {
+    if (isRoutingChange(change)) return describeRoutingChange(change, this.#all);
     if ('text' in change) {
       const { method, text, names, sample } = change;
       const whom = {

@@ -19,10 +19,12 @@ export interface Scope {
 
 type ReadCall =
   | ToolCall<'status' | 'conflicts', Partial<Scope>>
-  | ToolCall<'slowest' | 'incidents', { readonly targets?: never }>;
+  | ToolCall<'slowest' | 'incidents' | 'on_call', { readonly targets?: never }>;
 type ChangeCall =
   | ToolCall<'heal' | 'freeze' | 'thaw' | 'route_around', Scope>
-  | ToolCall<'broadcast' | 'ask' | 'delegate', { readonly target: string; readonly text: string }>;
+  | ToolCall<'broadcast' | 'ask' | 'delegate', { readonly target: string; readonly text: string }>
+  | ToolCall<'exclude' | 'include', { readonly class: string; readonly capability: string }>
+  | ToolCall<'calibrate'>;
 export type Call = ReadCall | ChangeCall;
 type Tools = Readonly<Record<Call['tool'], TObject>>;
 
@@ -30,7 +32,7 @@ type Tools = Readonly<Record<Call['tool'], TObject>>;
 export const TARGETS_MAX = 128;
 const CALLS_MAX = 8;
 
-const READS: readonly Call['tool'][] = ['status', 'conflicts', 'slowest', 'incidents'];
+const READS: readonly Call['tool'][] = ['status', 'conflicts', 'slowest', 'incidents', 'on_call'];
 
 /** The tools of the grammar, to which each name has been given as a number. */
 export const GRAMMAR_TOOLS: Tools = defineTools(
@@ -68,6 +70,7 @@ function defineTools(target: TString): Tools {
   const targets = Type.Array(target, { minItems: 1, maxItems: TARGETS_MAX });
   const scope = { targets, except: Type.Optional(targets) };
   const message = { target, text: Type.String({ minLength: 1 }) };
+  const routing = { class: Type.String({ pattern: '^[A-F]$' }), capability: Type.String({ minLength: 1, maxLength: 128 }) };
   const tool = (description: string, properties: TProperties): TObject =>
     Type.Object(properties, { additionalProperties: false, description });
 
@@ -76,6 +79,10 @@ function defineTools(target: TString): Tools {
     slowest: tool('List the slowest members of the mesh.', {}),
     conflicts: tool('List the open conflicts of members.', { targets }),
     incidents: tool('List what is wrong in the mesh.', {}),
+    on_call: tool('List the people, and whether they are on call.', {}),
+    exclude: tool('Stop routing a capability to a class of members.', routing),
+    include: tool('Route an excluded capability to a class again.', routing),
+    calibrate: tool('Discard the measured times of all members, so that they are measured again.', {}),
     heal: tool('End the quarantine of members and close their circuit breakers.', scope),
     freeze: tool('Quarantine members, so that they get no new work until they are healed.', scope),
     thaw: tool('End a freeze.', { targets }),

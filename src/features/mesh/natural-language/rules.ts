@@ -20,6 +20,8 @@ const IS = "(?:'s| is|'re| are)";
 const ANY = `(?:${SHOW} |what${IS} |(?:are there |do we have )?any )?(?:the |all (?:the )?)?`;
 const HEALTH = '(?:ok|okay|alright|all right|well|fine|healthy|up|down|frozen|paused|slow|running|working|active|offline)';
 const DOWN = '(?:offline|failed|dead|crashed|lost)';
+const CLASS = 'class[\\s/-](?<class>[a-f])(?: agents)?';
+const CAPABILITY = '(?<capability>[a-z][\\w-]*)(?: routing| work)?';
 /** Captures a quoted message in the group `a`, `b` or `c`, depending on the kind of quotation marks. */
 const QUOTED = `(?:"(?<a>[^"]+)"|\u201c(?<b>[^\u201d]+)\u201d|\\x27(?<c>[^\\x27]+)\\x27)`;
 /** "Tell X" captures the recipients in the group `t`, and "let X know" in the group `u`. */
@@ -106,10 +108,18 @@ const RULES: readonly Rule[] = [
     tool: 'route_around',
     input: { targets: targets(groups, 'them') },
   })),
+  ...rules([`(?:${SHOW} )?who${IS} on[\\s-]call|is any(?:one|body) on[\\s-]call`], () => ({ tool: 'on_call', input: {} })),
+  ...rules([`exclude ${CLASS} from ${CAPABILITY}`], (groups) => routing('exclude', groups)),
+  ...rules([`include ${CLASS} in ${CAPABILITY}(?: again)?`], (groups) => routing('include', groups)),
+  ...rules(['(?:re)?calibrate (?:the mesh|everything|all agents)'], () => ({ tool: 'calibrate', input: {} })),
   ...rules([`${TELL}(?: that)?[:,]? ${QUOTED}`, `(?:broadcast|announce):? ${QUOTED}(?: to ${T})?`], (groups) =>
     broadcast(groups, groups['a'] ?? groups['b'] ?? groups['c']!),
   ),
 ];
+
+function routing(tool: 'exclude' | 'include', groups: Groups): Call {
+  return { tool, input: { class: groups['class']!.toUpperCase(), capability: groups['capability']! } };
+}
 
 export function matchClause(clause: string): Call | null {
   for (const [pattern, call] of RULES) {

@@ -1,12 +1,12 @@
 /** The command table's entries for operating a fleet's mesh. */
-import { integer } from '../../shared/flag-types.ts';
+import { custom, integer } from '../../shared/flag-types.ts';
 import type { Commands } from './command.ts';
 import { AT, CAPABILITY, DELIVERY, ENOUGH, FLEET, MESH_FLAGS } from './mesh-flags.ts';
 
 export const MESH: Commands = {
   mesh: {
     usage:
-      '[status | members | token | register | public-key | act | clear | gather | revoke | freeze | thaw | daily | kpis | incidents | conflicts | resolve | report | a sentence]',
+      '[status | members | token | register | public-key | act | clear | gather | revoke | freeze | thaw | exclude | include | calibrate | on-call | daily | kpis | incidents | conflicts | resolve | report | a sentence]',
     argumentsMax: 1000,
     summary: "Coordinate and administer the members of a fleet's mesh",
     description: [
@@ -25,6 +25,13 @@ export const MESH: Commands = {
       ['revoke <name | key | token>...', 'Revoke a token, or the key of a member or external agent, and disconnect its members'],
       ['freeze [target]', 'Quarantine a member, cluster or sector'],
       ['thaw [target]', 'End a quarantine'],
+      ['exclude [class capability]', 'Give a class of members no work of a capability, or list the exclusions'],
+      ['include <class> <capability>', 'End that exclusion'],
+      ['calibrate [target]', "Discard the members' measured times, so that they are measured again"],
+      [
+        'on-call [name] [hours]',
+        'List who is on call, or set hours: `mon-fri 9:00-17:00`, `always` (default), `off` or `declared`',
+      ],
       ['daily', 'Run the daily health check'],
       ['kpis', 'Show the key performance indicators beside their targets'],
       ['incidents', 'List failures and how they were handled'],
@@ -93,11 +100,24 @@ export const MESH: Commands = {
     ],
     flags: {
       capability: CAPABILITY,
+      stages: {
+        type: 'string',
+        value: 'NAME,..',
+        accepts: custom('capabilities separated by commas', 'database,reasoning', (text) => {
+          const stages = text.split(',').map((stage) => stage.trim());
+          return stages.includes('') ? null : stages;
+        }),
+        excludes: { flags: ['capability'], because: 'each stage is a capability' },
+        help: 'Pass the task through one member of each capability in turn; each gets the previous answer',
+      },
       key: { type: 'string', value: 'KEY', help: 'Idempotency key: a repeat returns the first result' },
       ...DELIVERY,
     },
     commonFlags: ['to', 'label', 'key', 'timeout', 'fleet'],
-    examples: [["skein delegate 'Why did orders drop?' --capability database", 'Pick a member by capability']],
+    examples: [
+      ["skein delegate 'Why did orders drop?' --capability database", 'Pick a member by capability'],
+      ["skein delegate 'Why did orders drop?' --stages database,reasoning", 'Run a pipeline'],
+    ],
     guide: 'guides/mesh.md#broadcast-ask-and-delegate',
     load: async () => (await import('../mesh/commands/delegate.ts')).delegateCommand,
   },

@@ -12,6 +12,7 @@ export function actOptions(flags: Parsed, now: number): ActOptions & CascadeOpti
     transitMax: flags.value('transit-max'),
     windowMs: flags.number('window'),
     marginMs: flags.number('margin'),
+    weight: flags.number('weight'),
     requireAll: flags.on('require-all') || null,
     keep: flags.on('no-keep') ? false : flags.on('keep') || null,
     outcomes: flags.value('outcomes'),
@@ -24,6 +25,14 @@ export function gatherOptions(flags: Parsed): GatherOptions {
   const field = flags.text('agree-on');
   const agreeOn = (answer: unknown): unknown => (field === '.' ? answer : new Map(Object.entries(answer ?? {})).get(field!));
   return callOptions(flags, { agreeOn: field === null ? null : agreeOn, hedge: flags.on('hedge') || null });
+}
+
+/** Returns the selector for a member, agent, cluster, sector or class, and undefined for the whole mesh. */
+export function parseTarget(target: string): string[] | undefined {
+  if (target === 'all' || target === 'mesh') return undefined;
+  const [, name] = /^class\/(.+)$/i.exec(target) ?? [];
+  if (name === undefined) return [target.replace(/^agent\//, '')];
+  return [`class/${name.length === 1 ? name.toUpperCase() : name.toLowerCase()}`];
 }
 
 /** Adds the options that `act` and `gather` share, and omits every option whose flag is not given. */

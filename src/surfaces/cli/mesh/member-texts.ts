@@ -21,6 +21,7 @@ import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
 import { withFleet } from '../fleet/running-fleet.ts';
 import { MEMBER_VETO } from './member-calls.ts';
+import { parseTarget } from './member-flags.ts';
 import { announceAssignee, announcePeople } from './people-notice.ts';
 
 type Verb = keyof MeshTextMethods;
@@ -80,7 +81,10 @@ export async function runVerb(mesh: MeshTextMethods, verb: Verb, text: string, o
     const after = durationMs === null ? '' : ` after ${formatDuration(durationMs)}`;
     const body = outcome === 'done' ? valueLines(value) : [error];
     const exit = exitCode(outcome === 'done', [{ error }]);
-    return { result, exit, lines: [`delegated to ${member}: ${outcome}${after}`, ...failureLines(failures), ...body] };
+    const stages = (result.stages ?? []).map(
+      (stage, i) => `  stage ${i + 1}, ${stage.capability}: ${stage.member}, ${stage.outcome}`,
+    );
+    return { result, exit, lines: [`delegated to ${member}: ${outcome}${after}`, ...stages, ...failureLines(failures), ...body] };
   }
   if (verb === 'ask') {
     const result = await mesh.ask(text, options);
@@ -115,16 +119,13 @@ export async function runVerb(mesh: MeshTextMethods, verb: Verb, text: string, o
 }
 
 function textOptions(verb: Verb, flags: Parsed, surface: Surface): Options {
-  const to = flags.text('to') ?? 'all';
   const labels = flags.values<Pair>('label');
   const minutes = flags.number('minutes');
-  const member = to
-    .replace(/^agent\//, '')
-    .replace(/^class\/(.+)$/i, (_, name: string) => `class/${name.length === 1 ? name.toUpperCase() : name.toLowerCase()}`);
   const options = {
-    members: to === 'all' || to === 'mesh' ? null : [member],
+    members: parseTarget(flags.text('to') ?? 'all'),
     labels: labels.length === 0 ? null : Object.fromEntries(labels),
     capability: flags.text('capability'),
+    stages: flags.value('stages'),
     timeoutMs: minutes === null ? flags.number('timeout') : Math.ceil(minutes * 60_000),
     priority: flags.number('priority'),
     approvedBy: flags.on('yes') ? surface.env['USER'] || 'operator' : null,

@@ -186,7 +186,7 @@ function memberLines(fleet: string, members: readonly MeshMember[], health: Mesh
   const rows = shown.map((member) => [
     member.name,
     member.node ?? '-',
-    member.state,
+    member.state === 'up' && member.probationUntil !== undefined ? 'probation' : member.state,
     member.impedanceMs === null ? '-' : formatDuration(member.impedanceMs),
     member.class ?? '-',
     member.clockOffsetMs === null ? '-' : `${member.clockOffsetMs.toFixed(1)} +/- ${member.clockBoundMs?.toFixed(1) ?? '?'} ms`,
@@ -196,7 +196,7 @@ function memberLines(fleet: string, members: readonly MeshMember[], health: Mesh
   const clusters = health.sectors.flatMap(({ clusterSummaries = [] }) => clusterSummaries).filter(({ name }) => names.has(name));
   const header = ['member', 'node', 'state', 'impedance', 'class', 'clock offset', 'contracts'];
   const cells = [header, ...rows].map((row, i) =>
-    row.map((text) => ({ text: clean(text), tone: i === 0 ? 'dim' : row[2] === 'up' ? 'plain' : 'alarm' }) as const),
+    row.map((text) => ({ text: clean(text), tone: i === 0 ? 'dim' : row[2] === 'quarantined' ? 'alarm' : 'plain' }) as const),
   );
   return [
     style.paint('strong', `fleet ${fleet}: ${plural(members.length, 'member')}, ${quarantined.length} quarantined`),

@@ -35,6 +35,18 @@ const RESULT = {
   away: Type.Optional(Names),
   durationMs: Type.Number(),
 };
+const TASK_RESULT = {
+  id: Type.String(),
+  outcome: Type.Enum(['done', 'failed', 'timeout', 'unknown']),
+  member: Type.String(),
+  node: Node,
+  value: Type.Optional(Type.Unknown()),
+  error: Type.Optional(Type.String()),
+  // The idempotent members that had the task before and failed.
+  failures: Failures,
+  durationMs: Type.Union([Type.Number(), Type.Null()]),
+};
+const Stages = Type.Array(Type.String(), { minItems: 1, description: 'The capability of each stage of a pipeline' });
 
 export const MEMBER_TEXT_ROUTES: readonly Route[] = [
   route({
@@ -87,17 +99,10 @@ export const MEMBER_TEXT_ROUTES: readonly Route[] = [
     role: 'operator',
     params: FleetParams,
     headers: Type.Object(IDEMPOTENCY),
-    body: Type.Object(REQUEST, closed),
+    body: Type.Object({ ...REQUEST, stages: Type.Optional(Stages) }, closed),
     response: Type.Object({
-      id: Type.String(),
-      outcome: Type.Enum(['done', 'failed', 'timeout', 'unknown']),
-      member: Type.String(),
-      node: Node,
-      value: Type.Optional(Type.Unknown()),
-      error: Type.Optional(Type.String()),
-      // The idempotent members that had the task before and failed.
-      failures: Failures,
-      durationMs: Type.Union([Type.Number(), Type.Null()]),
+      ...TASK_RESULT,
+      stages: Type.Optional(Type.Array(Type.Object({ ...TASK_RESULT, capability: Type.String() }))),
     }),
     async handle({ context, params, headers, person, body: { text, ...options }, signal }) {
       const key = idempotencyKeyHeader(headers);

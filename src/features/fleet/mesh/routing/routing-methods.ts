@@ -13,13 +13,8 @@ const aCapability = is.matching(/^[A-Za-z0-9][\w./-]{0,127}$/, 'the value of a l
 
 export function routingMethods(send: VerbTransport['send']): MeshRoutingMethods {
   const request = (routing: RoutingRequest): Promise<unknown> => send({ op: 'mesh-routing', do: 'routing', routing });
-  const change = async (method: 'exclude' | 'include', given: string, capability: string): Promise<ClassExclusion[]> => {
-    checkArgument(method, 'class', given, aClass);
-    checkArgument(method, 'capability', capability, aCapability);
-    const name = withoutPrefix(given);
-    const exclusion = { class: name.length === 1 ? name.toUpperCase() : name.toLowerCase(), capability };
-    return (await request({ change: method, exclusion })) as ClassExclusion[];
-  };
+  const change = async (method: 'exclude' | 'include', given: string, capability: string): Promise<ClassExclusion[]> =>
+    (await request({ change: method, exclusion: parseExclusion(method, given, capability) })) as ClassExclusion[];
   return {
     exclude: (memberClass, capability) => change('exclude', memberClass, capability),
     include: (memberClass, capability) => change('include', memberClass, capability),
@@ -33,6 +28,13 @@ export function routingMethods(send: VerbTransport['send']): MeshRoutingMethods 
       await request({ change: 'on-call', person, onCall: onCall === null ? null : checkOnCall('setOnCall', onCall) });
     },
   };
+}
+
+export function parseExclusion(method: string, memberClass: string, capability: string): ClassExclusion {
+  checkArgument(method, 'class', memberClass, aClass);
+  checkArgument(method, 'capability', capability, aCapability);
+  const name = withoutPrefix(memberClass);
+  return { class: name.length === 1 ? name.toUpperCase() : name.toLowerCase(), capability };
 }
 
 function withoutPrefix(name: string): string {

@@ -40,6 +40,13 @@ export async function meshCommand(flags: Parsed, surface: Surface, commands: Com
         throw new ProblemError({ kind: 'usage', what: `unexpected argument "${first}"`, next: 'skein mesh public-key' });
       }
       return (await import('../function-members.ts')).printPublicKey(flags, surface);
+    case 'exclude':
+    case 'include':
+      return (await import('../member-routing.ts')).changeExclusion(action, flags, surface);
+    case 'calibrate':
+      return (await import('../member-routing.ts')).calibrate(flags, surface);
+    case 'on-call':
+      return (await import('../member-routing.ts')).onCall(flags, surface);
     case 'token':
       return (await import('../member-token.ts')).createMemberToken(flags, surface);
     case 'act':

@@ -219,7 +219,10 @@ function RequestCard({ item, since }: Props<Schema<'MemberQuestion'>>): View {
   const details = useData(isDataRequested ? endpoint('/fleets/{fleet}/questions/{member}/{id}', { fleet, member, id }) : null);
   const { data } = details.data ?? item;
   const verb = TEXT_VERBS.get(type);
-  const operatorText = verb === undefined ? undefined : (data as { readonly text: string; readonly from: string } | undefined);
+  const operatorText =
+    verb === undefined
+      ? undefined
+      : (data as { readonly text: string; readonly from: string; readonly before?: unknown } | undefined);
   const title =
     operatorText === undefined
       ? (item.title ?? `${member} is asked: ${type.split('.')[2]!.replaceAll(/[-_]/g, ' ')}`)
@@ -247,6 +250,7 @@ function RequestCard({ item, since }: Props<Schema<'MemberQuestion'>>): View {
       {data !== undefined ? (
         <>
           {requestData(operatorText?.text ?? data)}
+          {operatorText?.before !== undefined && <ExactJson value={operatorText.before} label="The previous stage's answer" />}
           <AnswerForm question={item} />
         </>
       ) : isDataRequested ? (
