@@ -24,7 +24,7 @@ const CASES = [
   ['skein status --max-mi', null],
   ['skein run --allow lock', 'lock-file'],
   ['skein run -a cla', 'claude'],
-  ['skein ask --strategy ga', 'gather'],
+  ['skein mesh act --strategy wa', 'wave'],
   ['skein broadcast --strategy ga', null],
 ];
 const FILES = [

@@ -105,7 +105,7 @@ test.each([
   ['mesh act --timeout', { '0.1ms': 1, '2m': 120_000, 30: REFUSED, '0s': REFUSED, '1h': REFUSED }],
   ['mesh act --window', { 20: 20, '1s': 1000, 0: REFUSED }],
   ['ask --minutes', { '.5': 0.5, Infinity: REFUSED, 0: REFUSED }],
-  ['ask --strategy', { 'priority-first': 'priority-first', priority_first: REFUSED, direct: REFUSED }],
+  ['mesh act --outcomes', { exceptions: 'exceptions', some: REFUSED }],
   ['delegate --stages', { 'a, b': ['a', 'b'], 'a,,b': REFUSED }],
   ['send --delay', { '0s': 0, '1.5h': 5_400_000, '7d': 604_800_000, '1w': REFUSED }],
   ['send --at', { '1970-01-01T01:00+01:00': 0, '2099-02-30T09:00Z': REFUSED, '2099-01-31T09:00': REFUSED }],
