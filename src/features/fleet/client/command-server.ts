@@ -165,6 +165,7 @@ export class CommandServer {
       'mesh-2': (asked) => this.#mesh.answer(asked),
       gather: (asked) => this.#mesh.answer(asked),
       assignment: ({ key }) => this.#mesh.assignment(key),
+      translation: (asked) => this.#mesh.translation(asked),
       delegate: (asked) => unlessAborted(this.#mesh.answer(asked), untilAnswered()),
       'mesh-routing': (asked) => this.#mesh.answer(asked),
       'stage-delegate': (asked) => unlessAborted(this.#mesh.answer(asked), untilAnswered()),

@@ -22,6 +22,7 @@ import type { OnBehalf, SendOptions } from '../engine/client/send-options.ts';
 import type { FlagRequests } from '../flags/control.ts';
 import type { ScheduleRequests } from '../schedules/control.ts';
 import type { MeshRequest } from '../mesh/requests.ts';
+import type { TranslationRequest } from '../mesh/translations.ts';
 import type { Assignment, DelegateRequest } from '../mesh/gather/delegation-wire.ts';
 import type { GatherWireRequest } from '../mesh/gather/gather-wire.ts';
 import type { AnswerRequest } from '../mesh/gather/person-answers.ts';
@@ -84,6 +85,7 @@ export interface FleetRequests extends TokenRequests, FlagRequests, ScheduleRequ
   'mesh-routing'(request: MeshRequest): unknown;
   /** Who got the task with this key. The answer is null until a member is chosen. */
   assignment(request: { key: string }): Assignment | null;
+  translation(request: TranslationRequest): null;
 }
 
 export type FleetRequest<Op extends keyof FleetRequests = keyof FleetRequests> = QuestionOf<FleetRequests, Op, 'op'>;

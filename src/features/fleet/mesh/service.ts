@@ -27,6 +27,7 @@ import { writeLine } from './members/lines.ts';
 import type { MeshNode, MeshNodeOptions } from './node.ts';
 import { listenForMembers } from './members/socket.ts';
 import { answerRouting } from './routing/routing-rules.ts';
+import type { TranslationRequest } from './translations.ts';
 import type { ActOptions } from './types.ts';
 import { unlessAborted } from '../client/abort.ts';
 import { operationCaller, TASK_PREFIX } from '../names.ts';
@@ -181,6 +182,15 @@ export class MeshService implements HandlerMesh {
       trace,
       node.act({ ...request, payload: this.#validatePayload(action, request.payload) }, local),
     );
+  }
+
+  async translation(request: TranslationRequest): Promise<null> {
+    const [{ answerTranslation }, node, accounts] = await Promise.all([
+      import('./translations.ts'),
+      this.#ensureStarted(),
+      this.#openAccounts(),
+    ]);
+    return answerTranslation(request, node.guard, accounts);
   }
 
   async assignment(key: string): Promise<Assignment | null> {
