@@ -8,7 +8,6 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a mesh on two nodes', { 
 
   routingCases(async () => {
     const cluster = await servers.create({ leaseMs: 60_000, partitions: 1 });
-    const { database } = await cluster.link();
     return {
       place: clusterPlace(cluster),
       api: { cluster: { store: cluster.store, nats: cluster.nats } },
@@ -16,7 +15,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a mesh on two nodes', { 
         near: await cluster.open(definition, { node: 'a' }),
         far: await cluster.open(definition, { node: 'b' }),
       }),
-      ledger: async () => JSON.stringify(await database.query('SELECT body FROM skein.ledger')),
+      ledger: async () => JSON.stringify(await (await cluster.link()).database.query('SELECT body FROM skein.ledger')),
     };
   });
 });

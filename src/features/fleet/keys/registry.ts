@@ -50,6 +50,7 @@ export class KeyRegistry {
   readonly #queue: Request[] = [];
   #running: Promise<void> | null = null;
   #prunedAt = -Infinity;
+  #calibrationId = '';
 
   private constructor(options: RegistryOptions, store: KeyRowStore) {
     this.#options = options;
@@ -197,7 +198,11 @@ export class KeyRegistry {
   #apply(rows: readonly KeyRow[]): void {
     for (const row of rows) this.state.apply(row);
     const subjects = (prefix: string): string[] => rows.flatMap(([id]) => (id.startsWith(prefix) ? id.slice(prefix.length) : []));
-    for (const calibration of rowsOf('calibration', rows).values()) this.onCalibration?.(calibration);
+    for (const calibration of rowsOf('calibration', rows).values()) {
+      // A node reads its own writes again.
+      if (calibration.id !== this.#calibrationId) this.onCalibration?.(calibration);
+      this.#calibrationId = calibration.id;
+    }
     const names = subjects('name/');
     const keys = subjects('key/');
     if (names.length + keys.length > 0) for (const listener of this.#listeners) listener(names, keys);

@@ -2,6 +2,7 @@
  * Changes and applies an operator's routing rules: the excluded classes and the on-call hours. They are stored in the key registry,
  * which every node has in memory, and which writes a ledger entry with each change.
  */
+import { randomUUID } from 'node:crypto';
 import { type Json, SkeinError } from '../../../../core/kernel/index.ts';
 import type { GatherRequest } from '../../../../platform/gather-types.ts';
 import { Broadcast } from '../../engine/definition/member-rules.ts';
@@ -116,7 +117,7 @@ async function calibrate(mesh: RoutedMesh, targets: readonly string[] | undefine
 
   const names = selected.map(({ name }) => name);
   await mesh.registry.publish((change) => {
-    change.put('calibration/latest', targets === undefined ? {} : { names });
+    change.put('calibration/latest', { id: randomUUID(), ...(targets && { names }) });
     change.entries.push({ mesh_routing: 'calibration', event: 'calibrate', members: names.length, at: Date.now() });
   });
   return names;

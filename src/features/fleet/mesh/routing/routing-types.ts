@@ -57,5 +57,6 @@ export interface RoutingRules {
 
 /** The row `calibration/latest`, by which every node learns of a calibration. Without `names`, it is for all members. */
 export interface Calibration {
+  readonly id: string;
   readonly names?: readonly string[];
 }
