@@ -7,7 +7,6 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { DatabaseSync } from 'node:sqlite';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { writeFixture } from '../stored-files.ts';
 import { defineContracts } from './contracts.ts';
@@ -34,21 +33,26 @@ async function until(isTrue) {
 
 async function runShards() {
   const skein = await import(entryPoint);
-  const { agent, fleet, offer, openShard } = skein;
+  const { agent, fleet, offer, openHost, openShard } = skein;
   const { Plan, Translate, Reserve, Refund, Ticket } = defineContracts(skein);
   const facts = {};
   const open = (name, options) => openShard({ home, name, growth: { helpersMax: 0 }, ...options });
 
   // The monitor is the only one to get its last updates, and misses those of the others.
   const monitor = await open('monitor');
+  const relay = await open('relay');
   let app = await open('app');
   await sleep(3000);
   await app.share('api', { status: 'healthy', p95: 80 }, { type: 'service', scope: { domain: 'application' } });
   await app.share('gone', { status: 'healthy' }, 'service');
   await until(() => monitor.entity('api') !== null && monitor.entity('gone') !== null);
-  await app.close();
+  await Promise.all([app.close(), relay.close()]);
   await monitor.share('api', { status: 'down' }, 'service');
   await monitor.share('queue', { status: 'healthy' }, 'service');
+  // The relay comes back as a host that is no shard, so the monitor's updates for it become dead letters.
+  const plain = await openHost({ home, realm: 'fleet', name: 'relay', rooms: [] });
+  await until(async () => (await monitor.hostForErasure().ask('host', { kind: 'dead-letters', after: null })).total > 0);
+  await plain.close();
   await monitor.close();
 
   app = await open('app');
@@ -92,11 +96,6 @@ async function runShards() {
   void app.need(Plan, { p95: 300, target: 100 });
   void app.need(Refund, { customer: 'cy', text: `loquat${' '.repeat(70_000)}` });
   void app.need('archive', { year: 2020 });
-  // A message that violates its contract is a dead letter of its receiver.
-  const database = new DatabaseSync(join(home, 'hosts', monitor.address.slice(-12), 'store.db'), { readOnly: true });
-  const { envelope } = JSON.parse(database.prepare(`SELECT value FROM record WHERE "table" = 'peer-outbox'`).get().value);
-  const id = 'dead'.repeat(8);
-  app.hostForErasure().deliver({ ...envelope, id, idempotencyKey: id, audience: app.address, data: { not: 'an update' } });
   await sleep(2000);
 
   writeSync(1, JSON.stringify(facts));

@@ -20,7 +20,7 @@ const { agent, defineContract, fleet, Type } = skein;
 const { Plan, Refund, Ticket } = defineContracts(skein);
 const Archive = defineContract('shards.intent.archive.v1', Type.Unknown());
 const Service = entity('service', Type.Object({ status: Type.String(), p95: Type.Optional(Type.Number()) }));
-const SHARDS = ['app', 'monitor', 'planner', 'translator'];
+const SHARDS = ['app', 'monitor', 'planner', 'relay', 'translator'];
 /** Three requests, a concurrent write, and an entity that fails its schema. */
 const LETTERS = 5;
 
@@ -177,9 +177,9 @@ describe('the state directory of killed standalone shards', { timeout: 180_000 }
 
   it("lists a shard's own dead letter, refuses to retry it, and drops it", async () => {
     const place = storedShards();
-    const run = ['--run', 'host/fleet/app'];
+    const run = ['--run', 'host/fleet/monitor'];
     const { letters } = await cli(place, 'dlq', ...run);
-    expect(letters).toMatchObject([{ type: 'fleet.state.delta.v1' }]);
+    expect(letters[0]).toMatchObject({ type: 'fleet.state.delta.v1' });
 
     const retried = await cli(place, 'dlq', 'retry', letters[0].key, ...run);
     expect(retried.code).not.toBe(0);
