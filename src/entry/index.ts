@@ -8,42 +8,6 @@ export * from './memory.ts';
 export * from './mesh.ts';
 export * from './runs.ts';
 
-// # Shards
-export {
-  openShard,
-  type Shard,
-  type ShardOptions,
-  type ShardWork,
-  /** The function behind one capability of a shard. It returns the result of the work. */
-  type WorkHandler,
-  type NeedOptions,
-  type NeedAnswer,
-  type Entity,
-} from '../features/shards/open.ts';
-export type {
-  /** What one shard knows about the others. */
-  FleetView,
-  /** The heartbeat and timeout settings of a shard, in milliseconds. */
-  FleetTiming,
-  /** When a fleet of shards starts and retires helper shards. */
-  GrowthRules,
-} from '../features/shards/core/index.ts';
-export { offer } from '../features/shards/offer.ts';
-export { SharedStateLimitError } from '../features/shards/shared-state.ts';
-export type {
-  Offer,
-  ShardDefinition,
-  ShareOptions,
-  EntityFilter,
-  HealthOptions,
-  HealthNode,
-  PeerGrant,
-  AccessRequirement,
-  ShardActivation,
-  NeedFailureCode,
-  HealthStatus,
-} from '../features/shards/index.ts';
-
 // # Model servers
 export { openModels, type ModelsOptions, type ModelServers, type ModelServer } from '../features/models/open.ts';
 

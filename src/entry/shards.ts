@@ -9,5 +9,3 @@ export type { Entity, EntityChange, EntityLease, EntitySnapshot } from '../featu
 export { Health, type HealthGraph, type HealthReader } from '../features/fleet/shards/health.ts';
 export type { HealthNode, HealthReport, HealthStatus } from '../features/fleet/shards/health-graph.ts';
 export { IncidentStatus } from '../features/fleet/shards/incidents.ts';
-export { capabilityContract, shardFromDefinition } from '../compat/shards/from-definition.ts';
-export { offerFromFleet } from '../compat/shards/from-fleet.ts';

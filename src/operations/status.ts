@@ -1,7 +1,6 @@
 /** The status of a deployment: what it runs, and what needs attention. */
 import type { ClusterStatus, FleetVitals, NodeInfo } from '../features/fleet/index.ts';
 import type { FlowSnapshot } from '../features/fleet/engine/index.ts';
-import type { ShardsReading } from '../features/shards/index.ts';
 import type { HaltRow } from '../platform/index.ts';
 import type { Attention, HostState, NodeHealth } from './attention.ts';
 import type { Runs } from './repo/index.ts';
@@ -20,17 +19,17 @@ export interface DirectoryStatus {
 }
 
 /** Everything in a state directory besides its runs. */
-export interface HostsStatus extends Pick<ShardsReading, 'shards' | 'health'> {
+export interface HostsStatus {
   readonly home: string;
   readonly halts: readonly HaltRow[];
   readonly attention: readonly Attention[];
   readonly flows: readonly FlowSnapshot[];
-  /** The names of the flows that belong to fleets. A fleet's memory and shard are separate hosts. */
+  /** The names of the flows that belong to fleets. A fleet's memory is a separate host. */
   readonly fleets: readonly string[];
   /** By the name of each fleet. */
   readonly vitals: ReadonlyMap<string, FleetVitals>;
   readonly memories: readonly { host: string | null; ledger: string; pid: number | null; encrypted: boolean }[];
-  /** Every host, including those of the flows, shards and memories. */
+  /** Every host, including those of the flows and memories. */
   readonly hosts: readonly HostRow[];
 }
 

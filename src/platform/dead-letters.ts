@@ -151,7 +151,8 @@ export async function retryOrDropLetters(
     await changeStoredRecords(store, { room: host.HOST_ACTOR, table: host.DEAD_TABLE, keys: rest }, (records) =>
       records.flatMap((record) => {
         const letter = parseStored(record) as unknown as host.DeadLetter;
-        const futile = command.action === 'drop' ? null : (findRemovedReceiver(letter) ?? host.findFutileRetry(letter, command.from));
+        const futile =
+          command.action === 'drop' ? null : (findRemovedReceiver(letter) ?? host.findFutileRetry(letter, command.from));
         outcomes.set(
           record.key,
           futile === null ? { ok: true, value: done } : refuse({ kind: 'refused', what: futile, next: next(record.key) }),

@@ -73,10 +73,6 @@ export interface HostOptions {
   readonly screen?: (envelope: Envelope) => Refusal | null;
   /** @internal Keeps the host's data elsewhere than in its directory. */
   readonly backend?: HostBackend;
-  /** @internal Shares one commit thread with the other hosts of this process that set this option. */
-  readonly sharedThread?: true;
-  /** @internal Records digests of durable messages to other hosts in the ledger, for `skein proof`. */
-  readonly digestsSent?: true;
   /**
    * An open halt record (the log of signed halt orders) to use instead of `<home>/halt.db`. The caller must then acknowledge
    * halts and close the record.
@@ -193,8 +189,6 @@ const RULES: OptionRules<HostOptions> = {
   wrapGate: is.function,
   backend: is.object,
   overlay: is.object,
-  sharedThread: is.oneOf(true),
-  digestsSent: is.oneOf(true),
   screen: is.function,
   halts: is.object,
   scopes: is.listOf(is.string),

@@ -63,8 +63,6 @@ export class HostStorage {
         // Without a journal, deleted data is also overwritten in the file.
         ...(journaling ?? { erases: true }),
         ...witness,
-        ...(options.sharedThread === true ? { sharedThread: true } : {}),
-        ...(options.digestsSent === true ? { digestsSent: true } : {}),
       })
     );
   }

@@ -29,7 +29,6 @@ const REMOVED = {
   open: { standby: 'delete it, because every node is active, also without NATS' },
   replay: { next: 'use "canary"' },
   memory: { federateUniversal: 'store what a federation must not get in another scope than "universal"' },
-  shard: { atOnce: 'use "concurrency"' },
   goal: { says: 'use "description"', unasked: 'use "runByDefault"' },
   runRequest: { sandboxRequired: 'delete it, because every run needs the full sandbox unless "sandbox" is false' },
 } as const;

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { connectFleet, openShard } from '../../src/entry/index.ts';
-import { IncidentStatus, offerFromFleet } from '../../src/entry/shards.ts';
+import { connectFleet } from '../../src/entry/index.ts';
+import { IncidentStatus } from '../../src/entry/shards.ts';
 import { pathsOf, startCollector } from '../features/fleet/tracing/collector.ts';
 import { until } from '../support/poll.ts';
 import { hasCluster, useCluster } from './cluster.ts';
@@ -114,7 +114,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, shards', { timeout: 300_
     expect(await other.call(Ticket, { mode: 'price' })).toBe(42);
   });
 
-  it("answer a standalone shard's request once, and export a single trace for a request that moves between shards", async () => {
+  it('export a single trace for a request that moves between shards', async () => {
     const [cluster, collector] = [await servers.create({ leaseMs: 60_000, partitions: 2 }), await startCollector()];
     const file = cluster.write('fleet.mjs', SOURCE);
     const { Fix } = await import(file);
@@ -124,29 +124,6 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, shards', { timeout: 300_
     });
     await cluster.balanced(1);
     const client = await connectFleet({ store: cluster.store, nats: cluster.nats });
-    const ids = [];
-    const watched = { ...client, result: (id, options) => (ids.push(id), client.result(id, options)) };
-    const open = (name, offers = []) => openShard({ home: cluster.homeOf('program'), name, offers });
-    const shards = [await open('app'), await open('gateway', [offerFromFleet(Fix, watched)])];
-    try {
-      const answer = shards[0].need(Fix, { mode: 'wait' });
-      await until(() => ids.length > 0);
-      await shards.pop().close();
-      shards.push(await open('gateway', [offerFromFleet(Fix, watched)]));
-      await client.signal(ids[0], 'go', 7);
-      expect((await answer).result).toBe(7);
-      expect(new Set(ids).size).toBe(1);
-
-      const cancel = new AbortController();
-      const cancelled = shards[0].need(Fix, { mode: 'wait' }, { signal: cancel.signal });
-      await until(() => new Set(ids).size === 2);
-      cancel.abort();
-      await expect(cancelled).rejects.toThrow('cancelled');
-      await expect(client.result(ids.at(-1))).rejects.toThrow('cancelled');
-      expect(await shards[0].need(Fix, { region: 'us', mode: 'eu' })).toMatchObject({ code: 'rejected' });
-    } finally {
-      await Promise.all(shards.map((one) => one.close()));
-    }
 
     const [trace, parent] = ['ab'.repeat(16), 'cd'.repeat(8)];
     await client.call(Fix, { region: 'eu', mode: 'fail' }, { traceparent: `00-${trace}-${parent}-01` });

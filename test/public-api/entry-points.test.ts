@@ -10,7 +10,7 @@ const LIMITS = {
   'skein/mesh': [270, 20, ['fleet', 'mesh']],
   'skein/runs': [230, 10, ['run']],
   'skein/testing': [470, 20, ['fleet']],
-  skein: [795, 20, ['fleet', 'forges', 'memory', 'mesh', 'models', 'run', 'shards', 'simulate']],
+  skein: [795, 20, ['fleet', 'forges', 'memory', 'mesh', 'models', 'run', 'simulate']],
 } as const;
 
 const PROGRAM = `import { registerHooks } from 'node:module';

@@ -214,7 +214,6 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
     const writes: Record<string, (n: number) => unknown> = {
       openHost: (n) => target.say!(Note, { key: n, body: text(n) }),
       openMemory: (n) => target.learn!({ text: text(n * 2) }),
-      openShard: (n) => target.need!('copy', text(n * 2)),
       openRuns: () => target.halt!(...argumentsOf(methods.halt!)),
     };
     const write = writes[subject] ?? ((n: number) => target.send!(Note, { key: n, body: text(n) }));

@@ -30,7 +30,6 @@ it.each([
   ['memory.weighConfidence', 'uniform', () => fleet({ memory: { weighConfidence: false } })],
   ['next', 'canary', () => skein.replayFlow({ home: home(), name: 'desk', agents: [], next: true })],
   ['federateUniversal', 'another scope', () => skein.openMemory({ home: home(), federateUniversal: false })],
-  ['atOnce', 'concurrency', () => skein.openShard({ home: home(), name: 'work', atOnce: 1 })],
   ['says', 'description', () => goal({ says: 'TODO comments' })],
   ['unasked', 'runByDefault', () => goal({ unasked: true })],
 ])('refuses the removed option %s, and names %s', async (option, replacement, call) => {

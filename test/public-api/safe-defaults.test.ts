@@ -26,7 +26,11 @@ const findSafetyOptions = (text) => SAFETY_OPTIONS.flatMap(([pattern]) => patter
 
 it('no starter or example sets an option for safety alone', () => {
   expect(PROGRAMS).toEqual(
-    expect.arrayContaining(['src/surfaces/cli/fleet/starter.ts', 'src/surfaces/cli/shards/starter.ts', 'examples/chat/chat.ts']),
+    expect.arrayContaining([
+      'src/surfaces/cli/fleet/starter.ts',
+      'src/surfaces/cli/fleet/shards-starter.ts',
+      'examples/chat/chat.ts',
+    ]),
   );
   const found = PROGRAMS.flatMap((path) => findSafetyOptions(readFileSync(path, 'utf8')).map((use) => `${path}: ${use}`));
   expect(found).toEqual([]);

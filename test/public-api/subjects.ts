@@ -163,13 +163,6 @@ export const OPENERS: Readonly<Record<string, Opener>> = {
       buildContext: [{ tokens: 100, text: 'cache' }],
     },
   },
-  openShard: {
-    example: (home) => [
-      { home, name: 'app', work: { copy: ({ input }: { input: unknown }) => input }, concurrency: 2, onChange: noop },
-    ],
-    methods: { share: ['api', { status: 'ok' }], need: ['copy', { n: 1 }, { key: 'key' }] },
-    omitted: { spawn: 'starts a program' },
-  },
   openModels: {
     example: () => [
       guarded({ servers: [new URL(process.env.OWN_SERVER!)], host: '127.0.0.1', port: 0, atOnce: 1, lookMs: 5000 }),

@@ -6,7 +6,7 @@ import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { fleetProbes } from '../../src/features/fleet/monitoring/health.ts';
-import { agent, defineContract, fleet, openMemory, openModels, openShard, Type } from '../../src/entry/index.ts';
+import { agent, defineContract, fleet, openHost, openMemory, openModels, Type } from '../../src/entry/index.ts';
 import { prometheusRules } from '../../src/platform/index.ts';
 import { monitoringMount } from '../../src/surfaces/http/index.ts';
 import { hasCluster, useCluster } from '../cluster/cluster.ts';
@@ -80,7 +80,7 @@ describe.skipIf(!hasCluster || !hasPrometheus)('with PostgreSQL, NATS and Promet
     await runToEnd(top, request(top, { messages: ['Correct the typo'], agents: [shell('fixer', 'sed -i s/teh/the/ sum.js')] }));
     const home = join(top, '.skein');
     closed(await openMemory({ home }));
-    closed(await openShard({ home, name: 'monitor' }));
+    closed(await openHost({ home, realm: 'shop', name: 'monitor', rooms: [] }));
     const api = closed(await startApi({ cwd: top, mounts: [monitoringMount(true)] }));
     const cluster = await servers.create({ partitions: 1, leaseMs: 60_000 });
     const node = await cluster.open(desk(cluster.nats));

@@ -122,18 +122,6 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   ],
   [
     'layers',
-    'a feature imports compat',
-    { 'src/features/fleet/a.ts': "import '../../compat/mesh/index.ts';" },
-    'features/fleet may not import compat/mesh',
-  ],
-  [
-    'layers',
-    'an operation imports compat',
-    { 'src/operations/a.ts': "import '../compat/mesh/index.ts';" },
-    'operations may not import compat/mesh',
-  ],
-  [
-    'layers',
     'shared code imports a feature',
     { 'src/shared/llm/a.ts': "import '../../features/fleet/engine/index.ts';" },
     'shared/llm may not import features/fleet/engine',
@@ -417,11 +405,11 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     { 'package.json': '{ "license": "Apache-2.0" }' },
     'LICENSE must hold the Apache License 2.0',
   ],
-  ['modules', 'an empty room', { 'src/features/shards/tsconfig.json': '{}' }, 'the module is empty'],
+  ['modules', 'an empty room', { 'src/features/models/tsconfig.json': '{}' }, 'the module is empty'],
   [
     'modules',
     'a module without an index.ts',
-    { 'src/features/shards/a.ts': '', 'src/features/shards/tsconfig.json': '{}' },
+    { 'src/features/models/a.ts': '', 'src/features/models/tsconfig.json': '{}' },
     'the module has no index.ts',
   ],
   ['modules', 'a room that nobody drew', { 'src/tools/index.ts': '' }, 'tools is not a known module'],

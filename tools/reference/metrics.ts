@@ -12,7 +12,6 @@ const SECTIONS: readonly { readonly title: string; readonly prefixes: readonly s
     prefixes: ['memory'],
     note: 'These count from the time that the memory was opened. `metrics()` returns them, `skein metrics` prints them for every open memory, and a fleet serves those of its memory at `/metrics`.',
   },
-  { title: 'Shards', prefixes: ['fleet'] },
   { title: 'Mesh', prefixes: ['mesh'] },
   { title: 'Model servers', prefixes: ['inference'] },
 ];

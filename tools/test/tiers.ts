@@ -37,7 +37,6 @@ export const MEDIUM: readonly string[] = [
   'test/features/run/perf/git-starts.test.ts',
   'test/features/run/repository/{checkout-pool,left-out,obstacles}.test.ts',
   'test/features/run/simulation/work.test.ts',
-  'test/features/shards/storm.test.ts',
   'test/migrations/features/memory/stored-memories.test.ts',
   'test/migrations/features/fleet/{embedded,killed}.test.ts',
   'test/operations/directory.test.ts',
@@ -62,7 +61,7 @@ export const SLOW: readonly string[] = [
   'test/{runtime/proxy/clients,features/forges/gitlab-polls}.test.ts',
   'test/features/fleet/engine/{approvals,calls,compensations,data,default-steps,explicit-identity,lost-waits,map,parallel-steps,plain-promises,recovery,retention,steps,storm-handlers}.test.ts',
   'test/runtime/store/prune.test.ts',
-  'test/features/shards/{halts,requests}.test.ts',
+  'test/migrations/features/shards/standalone.test.ts',
   'test/surfaces/cli/{home,plain-output,soak,up}.test.ts',
   'test/manual/*.test.ts',
   'test/features/llm/*.test.ts',
@@ -93,7 +92,6 @@ export const SLOW: readonly string[] = [
   'test/features/run/planned-command.test.ts',
   'test/features/run/{preview,preview-processes,preview-services,session}.test.ts',
   'test/features/run/routing/{added-tasks,machines}.test.ts',
-  'test/features/shards/shards.test.ts',
   'test/features/simulate/command.test.ts',
   'test/features/run/context/{decisions,memory,run}.test.ts',
   'test/core/governance/{alerts,contracts,run}.test.ts',
@@ -120,7 +118,6 @@ export const LONG: readonly string[] = [
   'test/features/run/kill/{crash,elsewhere,kill}.test.ts',
   'test/features/run/pains/pains.test.ts',
   'test/features/run/perf/responsive.test.ts',
-  'test/features/shards/growth.test.ts',
   'test/migrations/features/fleet/postgres.test.ts',
   'test/platform/halt/levels.test.ts',
   'test/runtime/bus/{crowd,hosts}.test.ts',
@@ -179,7 +176,6 @@ export const SEEDED: readonly string[] = [
   'test/features/models/storm.test.ts',
   'test/features/run/{apply-change,careless-resolver,conflict-properties,routing/properties}.test.ts',
   'test/features/run/simulation/work.test.ts',
-  'test/features/shards/storm.test.ts',
   'test/migrations/features/memory/stored-memories.test.ts',
   'test/operations/watch/invariants.test.ts',
   'test/core/governance/cedar.test.ts',
@@ -192,7 +188,7 @@ export const SEEDED: readonly string[] = [
 export const MACHINE: readonly string[] = [
   'src/runtime/embedded/**/*.test.ts',
   'src/shared/{agents,workspace}/**/*.test.ts',
-  'src/{compat,features,operations}/**/{io,goals}/**/*.test.ts',
+  'src/{features,operations}/**/{io,goals}/**/*.test.ts',
 ];
 
 /** Every test file below the working directory, sorted. */

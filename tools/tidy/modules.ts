@@ -7,7 +7,7 @@ const FOUNDATION = ['kernel', 'structures', 'protocol', 'ports', 'contracts', 't
 const SERVICES = ['core/budget', 'core/governance', 'core/host'];
 /** The features whose API a feature may import. */
 const FEATURE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
-  fleet: ['engine', 'shards', 'memory', 'mesh'],
+  fleet: ['engine', 'memory', 'mesh'],
   run: ['memory', 'forges'],
   llm: ['engine'],
 };
@@ -26,11 +26,11 @@ export const PUBLIC_API: readonly string[] = ['entry'];
 /** The fleet's engine imports nothing else of the fleet, and follows the rules of a feature. */
 const ENGINE = 'features/fleet/engine';
 /** The layers in which each folder is a module. */
-const DIVIDED_LAYERS = /^(?:core|runtime|shared|features|operations|compat|surfaces)$/;
+const DIVIDED_LAYERS = /^(?:core|runtime|shared|features|operations|surfaces)$/;
 
 /** Whether the module must behave the same everywhere: no clock, no machine randomness, nothing asynchronous. */
 export function isDeterministic(module: string): boolean {
-  return FOUNDATION.includes(module) || SERVICES.includes(module) || /^(?:features|compat)\/.+\/(?:contracts|core)$/.test(module);
+  return FOUNDATION.includes(module) || SERVICES.includes(module) || /^features\/.+\/(?:contracts|core)$/.test(module);
 }
 
 /**
@@ -54,7 +54,7 @@ export function moduleOf(path: string): string | null {
     if (part === 'goals' && inner === 'engine') return 'features/run';
   }
   if (layer === 'features' && name === 'fleet' && part === 'engine') return inner === 'core' ? `${ENGINE}/core` : ENGINE;
-  const hasParts = layer === 'features' || layer === 'operations' || layer === 'compat';
+  const hasParts = layer === 'features' || layer === 'operations';
   return hasParts && FEATURE_PARTS.includes(part) ? `${layer}/${name}/${part}` : `${layer}/${name}`;
 }
 
@@ -65,13 +65,6 @@ export function mayImport(from: string, to: string): boolean {
   const toPart = toParts.at(-1);
   if (FOUNDATION.includes(to)) return !FOUNDATION.includes(from) || FOUNDATION.indexOf(to) < FOUNDATION.indexOf(from);
   if (PUBLIC_API.includes(from)) return toLayer !== 'surfaces' && to !== 'entry';
-  if (layer === 'compat') {
-    // A part of `compat/` follows the rules of the feature with its name, and may import that feature.
-    // `compat/shards` adapts shards to fleets, so its feature is the fleet.
-    const feature = name === 'shards' ? 'features/fleet' : from.replace('compat/', 'features/');
-    return to === feature || mayImport(feature, to.replace('compat/', 'features/'));
-  }
-  if (toLayer === 'compat') return layer === 'surfaces' && toPart === undefined && !PUBLIC_API.includes(to);
   const isBelowPlatform = SERVICES.includes(to) || toLayer === 'runtime';
   // PostgreSQL stores commits in the embedded store's encoding.
   if (layer === 'runtime') return to === 'core/host' || (name === 'postgres' && to === 'runtime/embedded');
@@ -100,7 +93,7 @@ export function mayImport(from: string, to: string): boolean {
 
 export function isModule(module: string): boolean {
   const isLayer = ['entry', 'platform', 'operations'].includes(module);
-  return isLayer || isDeterministic(module) || /^(runtime|shared|features|operations|compat|surfaces)\//.test(module);
+  return isLayer || isDeterministic(module) || /^(runtime|shared|features|operations|surfaces)\//.test(module);
 }
 
 /** The repository path that a relative import in `path` refers to. */

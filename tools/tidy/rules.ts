@@ -534,7 +534,7 @@ const OWNERS: readonly { readonly mechanism: string; readonly owner: readonly st
 const MODULE_OWNERS: readonly { readonly module: string; readonly owner: RegExp }[] = [
   { module: 'node:sqlite', owner: /^(runtime|shared)\/|\/io$/ },
   { module: 'node:child_process', owner: /^(runtime|shared|surfaces)\/|\/(io|goals)$/ },
-  { module: 'node:worker_threads', owner: /^(runtime|features|compat)\/|^(platform|operations)$/ },
+  { module: 'node:worker_threads', owner: /^(runtime|features)\/|^(platform|operations)$/ },
 ];
 
 const owners: Rule = {
@@ -695,8 +695,7 @@ const typed: Rule = {
   }),
 };
 
-/** The migrations, and the standalone mesh and shards. */
-const MAY_NAME_RELEASES = /^src\/(?:migrations|compat\/(?:mesh|shards)|features\/shards)\//;
+const MAY_NAME_RELEASES = /^src\/migrations\//;
 const RELEASE_NAME =
   /(?<![\w.@-])0\.[1-9]\.0(?!\.?\w)|\bSkein 0\.\d|\b(?:earlier|older|old|previous)[\s*/]+(?:Skein[\s*/]+)?releases?\b|\b(?:earlier|older)[\s*/]+(?:versions?[\s*/]+of[\s*/]+)?Skein\b/gi;
 

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { buildAsyncApi, compareVersions, type Contract, defineContract } from '../protocol/index.ts';
 import { catalogue, CATALOGUE } from './catalogue.ts';
-import * as fleet from './fleet.ts';
 import * as all from './index.ts';
 import * as system from './system.ts';
 import { tiered } from '../../../test/seeds.ts';
@@ -66,20 +65,20 @@ const NUMBERS = [
   '112 work.intent.outward.v1',
   '113 work.intent.dismissal.v1',
   '114 work.intent.sleep.v1',
-  '200 fleet.event.offer.v1',
-  '201 fleet.intent.need.v1',
-  '202 fleet.intent.request.v1',
-  '203 fleet.state.delta.v1',
-  '204 fleet.intent.handoff.v1',
-  '205 fleet.state.shard.v1',
-  '206 fleet.event.outcome.v1',
-  '207 fleet.intent.ask.v1',
-  '208 fleet.intent.retire.v1',
-  '209 fleet.intent.share.v1',
-  '210 fleet.intent.steer.v1',
-  '211 fleet.intent.lead.v1',
-  '212 fleet.intent.mode.v1',
-  '213 fleet.intent.cancel.v1',
+  '200 reserved',
+  '201 reserved',
+  '202 reserved',
+  '203 reserved',
+  '204 reserved',
+  '205 reserved',
+  '206 reserved',
+  '207 reserved',
+  '208 reserved',
+  '209 reserved',
+  '210 reserved',
+  '211 reserved',
+  '212 reserved',
+  '213 reserved',
   '300 reserved',
   '301 reserved',
   '302 reserved',
@@ -224,41 +223,9 @@ describe('the catalogue', () => {
 describe('built-in messages', () => {
   const accepted = (contract: Contract, data: unknown): void => expect(contract.explain(data)).toEqual([]);
 
-  it('shard messages keep their field names', () => {
-    accepted(fleet.OfferEvent, { sender: 'shard_abc123', capability: 'self_healing', load_factor: '0.3' });
-    accepted(fleet.NeedIntent, {
-      sender: 'shard_def456',
-      need_id: 'n1',
-      need_type: 'capacity_planning',
-      urgency: 'high',
-    });
-    accepted(fleet.RequestIntent, {
-      sender: 'shard_abc123',
-      recipient: 'shard_def456',
-      request_id: 'r1',
-      work: { any: [1] },
-      fence: 1,
-    });
-    accepted(fleet.StateDelta, {
-      sender: 'shard_abc123',
-      entity_type: 'health_node',
-      entity_id: 'api-service',
-      operation: 'update',
-      changes: { status: 'degraded' },
-      version: 42,
-    });
-    accepted(fleet.HandoffIntent, { sender: 'shard_abc123', task_id: 'task_789', task: {}, fence: 3 });
-    expect(fleet.OfferEvent.check({ sender: 'a', capability: 'self_healing', load_factor: '1.1' })).toBe(false);
-    expect(fleet.NeedIntent.check({ sender: 'a', need_id: 'n', need_type: 'x', urgency: 'soon' })).toBe(false);
-  });
-
   it('system messages are found by both spellings of their older names', () => {
     expect(system.resolveAlias('system.halt.intent')).toEqual({ type: 'system.intent.halt.v1', about: null });
     expect(system.resolveAlias('system.resume.intent')).toEqual({ type: 'system.intent.resume.v1', about: null });
-    const peers = ['OFFER', 'NEED', 'REQUEST', 'STATE_DELTA', 'HANDOFF'];
-    for (const name of peers) {
-      expect(contracts.map(({ type }) => type)).toContain(system.resolveAlias(name)?.type);
-    }
     for (const name of ['audit.event.order', 'order.audit']) {
       expect(system.resolveAlias(name)).toEqual({ type: 'system.audit.entry.v1', about: 'order' });
     }

@@ -4,7 +4,6 @@
  * their registry from 4,096.
  */
 import { type Contract, ContractRegistry } from '../protocol/index.ts';
-import * as fleet from './fleet.ts';
 import * as flow from './flow.ts';
 import * as host from './host.ts';
 import * as marketdata from './marketdata.ts';
@@ -51,20 +50,7 @@ export const CATALOGUE: readonly (readonly [number: number, contract: Contract])
   [113, work.DismissalIntent],
   [114, work.SleepIntent],
 
-  [200, fleet.OfferEvent],
-  [201, fleet.NeedIntent],
-  [202, fleet.RequestIntent],
-  [203, fleet.StateDelta],
-  [204, fleet.HandoffIntent],
-  [205, fleet.ShardState],
-  [206, fleet.OutcomeEvent],
-  [207, fleet.AskIntent],
-  [208, fleet.RetireIntent],
-  [209, fleet.ShareIntent],
-  [210, fleet.SteerIntent],
-  [211, fleet.LeadIntent],
-  [212, fleet.ModeIntent],
-  [213, fleet.CancelIntent],
+  // 200 to 213 are reserved.
 
   // 300 to 343 are reserved.
 

@@ -23,7 +23,7 @@ export const Positive = Type.String({
 export const Ratio = Type.String({ pattern: '^(0(\\.[0-9]{1,12})?|1(\\.0{1,12})?)$' });
 
 export const WHO_CHARS_MAX = 256;
-/** The identity of an agent, host or person, such as `agent:<realm>/<path>` or `shard_abc123`. */
+/** The identity of an agent, host or person, such as `agent:<realm>/<path>`. */
 export const Identity = Type.String({ minLength: 1, maxLength: WHO_CHARS_MAX });
 export const Key = Type.String({ minLength: 1, maxLength: 128 });
 /** A short, non-empty name or label. */

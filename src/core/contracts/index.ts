@@ -1,5 +1,4 @@
 /** The contracts in the catalogue that every host announces, and the types that several layers share: pure data and types. */
-export * as fleet from './fleet.ts';
 export * as flow from './flow.ts';
 export * as marketdata from './marketdata.ts';
 export * as memory from './memory.ts';

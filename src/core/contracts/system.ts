@@ -132,11 +132,6 @@ export interface Alias {
 const FIXED_ALIASES: Readonly<Record<string, string>> = {
   'system.halt.intent': HaltIntent.type,
   'system.resume.intent': ResumeIntent.type,
-  OFFER: 'fleet.event.offer.v1',
-  NEED: 'fleet.intent.need.v1',
-  REQUEST: 'fleet.intent.request.v1',
-  STATE_DELTA: 'fleet.state.delta.v1',
-  HANDOFF: 'fleet.intent.handoff.v1',
 };
 const AGENT = '([a-z0-9_][a-z0-9_-]{0,127})';
 const PER_AGENT_ALIASES: readonly (readonly [form: RegExp, type: string])[] = [

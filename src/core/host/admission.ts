@@ -8,7 +8,6 @@
  * a message, which means lowering its amounts to fit a limit.
  */
 import { HALT_MODES, type WorkPhase } from '../protocol/halts/halt-levels.ts';
-import { fleet } from '../contracts/index.ts';
 import { canonicalJson, type Millis } from '../kernel/index.ts';
 import { type Contract, type Envelope, projectMessage, type Refusal, withAncestors } from '../protocol/index.ts';
 import { approvalText, readApproval, type Action, type Decision } from '../ports/gate.ts';
@@ -21,8 +20,6 @@ import type { HostOptions } from './options.ts';
 export interface Target {
   readonly contract: Contract;
   readonly room: string;
-  /** Whether the payload's `sender` field must match the envelope's source. */
-  readonly namesSender: boolean;
   /** The name of the metric for the time from sending a message until its handling is durable. */
   readonly durableMs: string;
 }
@@ -73,7 +70,7 @@ export class Admission {
 
   register(contract: Contract, room: string): void {
     const durableMs = `skein_host_durable_ms{contract="${contract.type}"}`;
-    this.#targets.set(contract.type, { contract, room, durableMs, namesSender: fleet.CONTRACTS_WITH_SENDER.has(contract.type) });
+    this.#targets.set(contract.type, { contract, room, durableMs });
     this.#lastType = '';
     this.#lastTarget = undefined;
   }
@@ -115,7 +112,7 @@ export class Admission {
 
     const timeRefusal = outOfTime(envelope, now);
     if (timeRefusal !== null) return { ok: false, refusal: timeRefusal, authentic: true };
-    const { contract, room, namesSender } = target;
+    const { contract, room } = target;
     if (envelope.ttl < contract.ttlMin || envelope.ttl > contract.ttlMax) {
       return rejected(
         'invalid',
@@ -129,7 +126,7 @@ export class Admission {
         return rejected('invalid', `dataschema "${envelope.dataschema.slice(0, 64)}" is not a contract hash`);
       }
       const projected = projectMessage(contract, envelope.data);
-      if (projected.ok) return checkSender({ ...envelope, data: projected.value }, room, namesSender);
+      if (projected.ok) return { ok: true, envelope: { ...envelope, data: projected.value }, room };
       const hashPrefix = envelope.dataschema.slice(0, 12);
       return rejected(
         'invalid',
@@ -137,7 +134,7 @@ export class Admission {
       );
     }
 
-    if (contract.check(envelope.data)) return checkSender(envelope, room, namesSender);
+    if (contract.check(envelope.data)) return { ok: true, envelope, room };
     return rejected('invalid', `${envelope.type} does not match its contract: ${contract.explain(envelope.data).join('; ')}`);
   }
 
@@ -222,15 +219,6 @@ export class Admission {
     const detail = `${envelope.type} does not match its contract after the policy trimmed it (${decision.reason})`;
     return { ok: false, refusal: { reason: 'denied', detail }, decision };
   }
-}
-
-function checkSender(envelope: Envelope, room: string, namesSender: boolean): Admitted {
-  if (!namesSender) return { ok: true, envelope, room };
-  const { sender } = envelope.data as { readonly sender: string };
-  const { source, type } = envelope;
-  // The sender may be the full source, such as `agent:<realm>/shard_abc123`, or only its path, `shard_abc123`.
-  if (sender === source || sender === source.slice(source.indexOf('/') + 1)) return { ok: true, envelope, room };
-  return rejected('invalid', `${type} names ${sender} as its sender, but was sent by ${source}`);
 }
 
 function rejected(reason: Refusal['reason'], detail: string): Admitted {

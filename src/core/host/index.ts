@@ -6,7 +6,6 @@ export { HaltRecords } from './halt-records.ts';
 export { stageConcurrency, ResumeStage } from './resume-stages.ts';
 export { type GateRule, ruleGate } from './rule-gate.ts';
 export { registerDirectory } from './directory.ts';
-export { HeldLease, type HeldLeaseOptions } from './held-lease.ts';
 export { PEER_BYTES_MAX, PEER_PENDING_MAX } from './outbox.ts';
 export { aroundDifference, type Replayed, replay } from './replay.ts';
 export { Dedupe, KEYS_STATE_TABLE, KEYS_TABLE, parseReply } from './dedupe.ts';

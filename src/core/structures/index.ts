@@ -25,9 +25,8 @@ export { checkLinearizability, type Operation, type SequentialModel } from './li
 export { type CanaryVerdict, type CanaryComparison, type FailureCount, judgeCanary, percentileBucket } from './canary.ts';
 export { Bulkhead } from './bulkhead.ts';
 export { type Admission, type BreakerRules, type BreakerState, CircuitBreaker } from './breaker.ts';
-export { acquireLease, Fence, type LeaseRecord, NO_LEASE, renewLease } from './lease.ts';
+export { Fence } from './fence.ts';
 export { LargeMap } from './large-map.ts';
-export { LeaseContender, type SharedLease } from './lease-contender.ts';
 export { GcraTable, type RateLimit } from './gcra.ts';
 export { SlidingCounts } from './sliding-counts.ts';
 export { CapabilityMatcher, type Need, type NoMatch } from './capability-matcher.ts';

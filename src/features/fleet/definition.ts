@@ -25,9 +25,6 @@ import type { Source } from './topics/types.ts';
 import type { FleetDefinition, FleetMemoryOptions, FleetOptions } from './types.ts';
 import { refuseRemovedOptions } from '../../platform/removed-options.ts';
 
-// A fleet offers its contracts to other processes as one shard, and a shard has at most this many capabilities.
-const OFFERS_MAX = 32;
-
 /**
  * Defines a fleet of durable agents that share a memory, a policy and a budget.
  *
@@ -241,7 +238,6 @@ function toMemoryOptions(given: FleetMemoryOptions | undefined, embeddings: Embe
 function findDefinitionProblems({ agents, inputs, offers, outputs, timetables, flags }: FleetDefinition): string[] {
   const plans = agents.map(({ plan }) => plan);
   const problems: string[] = [];
-  if (offers.length > OFFERS_MAX) problems.push(`its agents offer ${offers.length} contracts, and the limit is ${OFFERS_MAX}`);
   for (const { name } of plans) {
     if (name.startsWith('skein-')) problems.push(`rename the agent ${name}: names that start with "skein-" are reserved`);
   }

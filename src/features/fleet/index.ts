@@ -1,4 +1,4 @@
-/** Fleets: one definition that composes a flow, a memory and a shard, and the clients of a running one. */
+/** Fleets: one definition that composes a flow, a memory and a mesh, and the clients of a running one. */
 export { describeFleetApi } from './catalog/asyncapi.ts';
 export { isFleet } from './brand.ts';
 export { connectFleet } from './client/connect-fleet.ts';
@@ -104,8 +104,6 @@ export { fileBacklog } from './backlog/file.ts';
 export { connectQueueing, type QueueingConnection } from './backlog/client.ts';
 export { remoteAccess } from './client/remote-access.ts';
 export { type MessageProof, proveMessage } from './inspect/proof.ts';
-export type { shard } from './shards/shard.ts';
-export type { userOfCaller } from '../../migrations/features/fleet/calls/shard-callers.ts';
 export type { HealthNode } from './shards/health-graph.ts';
 export type { ScaleDecision, ScaleOutcome } from './shards/instance-types.ts';
 export { matchesAnswer, type SentMessage, withSignaturesOf } from './inspect/proof-senders.ts';

@@ -1,5 +1,5 @@
 /**
- * Collects the status of everything in a state directory except its runs: fleets and flows, shards, memories, other hosts, and
+ * Collects the status of everything in a state directory except its runs: fleets and flows, memories, other hosts, and
  * the problems that need attention.
  */
 import { errorMessage } from '../../core/kernel/index.ts';
@@ -9,7 +9,6 @@ import { embeddedSource, readOutline } from '../../features/fleet/inspect/source
 import { embeddedVitals } from '../../features/fleet/monitoring/vitals.ts';
 import { type FlowSnapshot, readFlows } from '../../features/fleet/engine/inspection/inspect.ts';
 import { listMemories } from '../../features/memory/list-memories.ts';
-import { readShards } from '../../features/shards/inspect.ts';
 import { displayName } from '../../platform/host-address.ts';
 import { countByAudience } from '../../platform/dead-letters.ts';
 import { fetchHostHealth, type StoredHost } from '../../platform/stored-hosts.ts';
@@ -25,11 +24,10 @@ export async function inspectHosts(
   unreadable: readonly string[] = [],
   halts: readonly HaltRow[] = [],
 ): Promise<HostsStatus> {
-  const [inspected, { shards: allShards, health }] = await Promise.all([Promise.all(hosts.map(inspect)), readShards(home)]);
+  const inspected = await Promise.all(hosts.map(inspect));
   const read = readFlows(home);
   const flows = read.flows.filter(({ name }) => findHost(hosts, `flow/${name}`) !== null);
   const outlines = await Promise.all(flows.flatMap(({ name }) => embeddedSource(home, name) ?? []).map(readOutline));
-  const shards = allShards.filter(({ address }) => hosts.some(({ realm, id }) => address === `host:${realm}/${id}`));
   const fleets = outlines.flatMap((outline) => (outline?.isFleet === true ? [outline.name] : []));
   const stateOf = (fleet: string): HostRow['state'] | undefined =>
     inspected.find(({ row }) => row.name === `host/flow/${fleet}`)?.row.state;
@@ -58,8 +56,6 @@ export async function inspectHosts(
     flows,
     fleets,
     vitals: new Map(vitals),
-    shards,
-    health: shards.length === allShards.length ? health : [],
     memories: listMemories(home)
       .filter(({ ledger }) => hosts.some(({ label }) => label === ledger))
       .map(({ host, ledger, pid, isEncrypted }) => ({ host, ledger, pid, encrypted: isEncrypted })),

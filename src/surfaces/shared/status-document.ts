@@ -66,9 +66,9 @@ export function flowDocument({ name, pid, nodes, halt, asOf, status, letters }: 
   return { name, state, pid, ...(nodes && { nodes }), halt, as_of: iso(asOf), ...status, agents };
 }
 
-function hostFields({ home, attention, flows, vitals, shards, memories, hosts }: HostsStatus): object {
+function hostFields({ home, attention, flows, vitals, memories, hosts }: HostsStatus): object {
   const documents = flows.map((flow) => ({ ...flowDocument(flow), ...vitals.get(flow.name) }));
-  return { home, attention, flows: documents, shards, memories, hosts };
+  return { home, attention, flows: documents, memories, hosts };
 }
 
 function withIsoTime(halt: HaltRow): object {

@@ -1,7 +1,7 @@
 /** Between two hosts: what is said once is done once or is a dead letter, whatever the network and the disks do. */
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { fleet, host as own } from '../../../src/core/contracts/index.ts';
+import { host as own } from '../../../src/core/contracts/index.ts';
 import type { Id } from '../../../src/core/kernel/index.ts';
 import type { Actor } from '../../../src/core/ports/index.ts';
 import type { Envelope } from '../../../src/core/protocol/index.ts';
@@ -362,36 +362,6 @@ describe("a host's validation of incoming messages", () => {
     expect(admissionResult({ data: newer.data })).toBe('invalid');
     expect(admissionResult({ ...newer, data: { to: B, account: 'x' } })).toBe('invalid');
     expect(admissionResult({ ...newer, dataschema: 'ab' })).toBe('invalid');
-  });
-
-  it('refuses a task hand-off whose payload claims to come from a shard other than its sender', () => {
-    const world = new SmallWorld();
-    const takes: Actor = {
-      name: 'shards',
-      recordVersion: 1,
-      contracts: [fleet.HandoffIntent],
-      load: () => {},
-      handle: () => {},
-      query: () => null,
-    };
-    const a = world.host(A, { rooms: [() => takes] });
-    world.pass(10);
-    const admissionResult = (sender: string): unknown => {
-      const told = a.tell(
-        world.say(a, fleet.HandoffIntent as never, { sender, task_id: 't', task: {}, fence: 1 } as never, {
-          source: 'agent:test/shard_a',
-        }),
-      );
-      world.pass(20);
-      return told.refusal?.reason ?? 'taken';
-    };
-    expect(['shard_a', 'agent:test/shard_a', 'shard_b', 'agent:test/shard_b', 'a'].map(admissionResult)).toEqual([
-      'taken',
-      'taken',
-      'invalid',
-      'invalid',
-      'invalid',
-    ]);
   });
 
   it('refuses a message for another host or with a longer TTL than its contract allows', () => {

@@ -101,14 +101,6 @@ test('a replay recalls what was recorded and reports a changed handler', async (
   expect(await fleet({ name: 'notes', agents: [counter] }).replay({ home })).toMatchObject({ differing: 1 });
 });
 
-test("a fleet's shard is not mistaken for its memory of the same name", async () => {
-  const home = newHome();
-  await (await opened(fleet({ name: 'neighbour', agents: [finder] }), { home })).close(); // a fleet that is alone opens no shard
-  const app = await opened(fleet({ name: 'notes', agents: [finder] }), { home });
-  await app.call(Find, { text: 'a' });
-  expect(listMemories(app.home)).toMatchObject([{ host: 'fleet-notes', realm: 'memory' }]);
-});
-
 test("erased text stays out of the fleet's files, even after a replay", async () => {
   const writer = agent('writer', { offers: [Note] }, (_, ctx) => {
     ctx.learn(`kettle Zorblaxian ${ctx.attempt}`);

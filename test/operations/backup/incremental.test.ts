@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { partitionDirectory } from '../../../src/features/fleet/names.ts';
-import { openShard } from '../../../src/features/shards/index.ts';
 import { agent, defineContract, fleet, Type } from '../../../src/entry/fleet.ts';
 import { defineFlag } from '../../../src/entry/index.ts';
 import { backUp } from '../../../src/operations/backup/backup.ts';
@@ -275,7 +274,6 @@ it('backs up live fleets that use every feature with exit code 0', async () => {
   const project = scratchProject();
   project.write({ 'fleet.ts': SOURCE.replace("'shop'", "'served'") });
   const served = await up(project, `--home ${place.home} --listen 0`);
-  const shard = await openShard({ home: place.home, name: 'seller', work: { quote: (input) => input } });
   try {
     await visit(app, 'ann', 'Quixobar');
     await visit(app, 'bob', 'Zanzubar');
@@ -283,7 +281,6 @@ it('backs up live fleets that use every feature with exit code 0', async () => {
     await edge.send(Refund, {});
     await edge.call(Add, { text: '' });
     await edge.mesh.act(Switch, { version: 1 });
-    await shard.need('quote', 'x'.repeat(500_000));
     await (await place.connect({ name: 'later', queueWhenDown: true, timeoutMs: 0 })).send(Add, { text: '' });
     expect((await cli(place, 'messages', 'Quixobar', '--fleet', 'shop')).out).toContain('cannot do Quixobar');
     expect((await cli(place, 'halt', 'venue/x', '--reason', 'a test')).out).toContain('halt/1');
@@ -318,7 +315,7 @@ it('backs up live fleets that use every feature with exit code 0', async () => {
     }
   } finally {
     rmSync(at('gate'), { force: true });
-    await Promise.all([shard.close(), served.stop('SIGKILL')]);
+    await served.stop('SIGKILL');
   }
 }, 300_000);
 

@@ -4,11 +4,11 @@ import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { agent, defineContract, fleet, Delegate, openShard, Type } from '../../../src/entry/index.ts';
+import { agent, defineContract, fleet, Delegate, Type } from '../../../src/entry/index.ts';
+import { shard } from '../../../src/entry/shards.ts';
 import { main } from '../../../src/surfaces/cli/main.ts';
 import { processSurface } from '../../../src/surfaces/cli/process.ts';
 import { hasCluster, useCluster } from '../../cluster/cluster.ts';
-import { NatsServer } from '../../runtime/nats/server.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const LEVELS = {
@@ -41,20 +41,17 @@ async function skein(cwd, ...args) {
   return main(args, { ...processSurface(), cwd, stdout: stream, stderr: stream });
 }
 
-async function shards({ home, work }, more = {}) {
-  const options = { home, timing: { beatMs: 50, leaseMs: 5000, offerMs: 100 }, growth: { helpersMax: 0 }, ...more };
-  closing(await openShard({ ...options, name: 'worker', work: { job: ({ input, signal }) => work({ text: input, signal }) } }));
-  const front = closing(await openShard({ ...options, name: 'front' }));
-  return { begin: (text) => front.need('job', text, { key: text }) };
-}
-
 /** `begin` asks for a piece of work, again if need be. `hasNoLongWork`: nothing of it can be running when the halt arrives. */
 const FEATURES = {
   async fleet({ home, work }) {
     const app = closing(await fleet({ name: 'desk', agents: [workerFor(work)] }).open({ home }));
     return { begin: (text) => app.call(Job, text, text) };
   },
-  shards,
+  async shards({ home, work }) {
+    const worker = shard('worker', { offers: [Job] }, (text, { signal }) => work({ text, signal }));
+    const app = closing(await fleet({ name: 'desk', agents: [worker] }).open({ home }));
+    return { begin: (text) => app.call(Job, text, text) };
+  },
   async 'members of a fleet'({ home, work }) {
     const member = agent('member', { actions: [Switch] }, { commit: (text) => void work({ text }) });
     const app = closing(await fleet({ name: 'desk', agents: [member] }).open({ home }));
@@ -125,14 +122,6 @@ describe.each(Object.keys(FEATURES))('%s', (feature) => {
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, halts', () => {
   const servers = useCluster();
-
-  it.each(Object.keys(LEVELS))('apply to shards over NATS at the level %s', (level) =>
-    check(async (place) => {
-      const server = await NatsServer.start();
-      onTestFinished(() => server.stop());
-      return shards(place, { nats: server.url });
-    }, LEVELS[level]),
-  );
 
   it.each(Object.keys(LEVELS))('apply to both nodes of a cluster at the level %s', (level) =>
     check(async ({ work }) => {

@@ -3,7 +3,6 @@ import type { ChildProcess } from 'node:child_process';
 import { copyFileSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { openShard, type Shard, type ShardOptions } from '../../../src/entry/index.ts';
 import { until } from '../../support/poll.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { kill, killAll, numbers, report, startHost, to, sendCommand } from '../bus/host-processes.ts';
@@ -78,25 +77,6 @@ describe.skipIf(!hasNats)('hosts on several machines (needs nats-server)', () =>
       expect(returned.some((at) => at > back)).toBe(true);
       expect(returned.some((at) => at < back)).toBe(true);
     }
-  });
-
-  it('share work as shards and take over the work of a crashed host', async () => {
-    const open: Shard[] = [];
-    const shard = async (name: string, work: ShardOptions['work'] = {}): Promise<Shard> => {
-      const timing = { beatMs: 50, leaseMs: 600, offerMs: 100, drainMs: 200 };
-      const opened = await openShard({ home: homeOf(name), name, nats: server.url, work, timing });
-      open.push(opened);
-      return opened;
-    };
-    const { promise: begun, resolve } = Promise.withResolvers<void>();
-    const desk = await shard('east');
-    const first = await shard('first', { plan: () => new Promise(() => resolve()) });
-    const answer = desk.need('plan', null, { entity: 'api-service' });
-    await begun;
-    const second = await shard('second', { plan: ({ fence }) => fence });
-    await first.close();
-    expect(await answer).toEqual({ ok: true, result: 2, by: second.address });
-    for (const each of open) await each.close();
   });
 
   it('handle every durable message exactly once when any host or the server is killed', async ({ annotate }) => {

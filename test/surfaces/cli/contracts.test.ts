@@ -46,9 +46,9 @@ describe('skein contracts', () => {
         jsonSchema: { type: 'object' },
       });
     }
-    const { out } = await skein(['contracts', 'show', 'fleet.event.offer'], plain).done;
-    expect(out).toContain('fleet.event.offer.v1\n');
-    expect(out).toContain('"load_factor"');
+    const { out } = await skein(['contracts', 'show', 'system.intent.halt'], plain).done;
+    expect(out).toContain('system.intent.halt.v1\n');
+    expect(out).toContain('"reason"');
   });
 
   test('exits with 0 for a compatible change and names the version bump', async () => {
@@ -79,9 +79,9 @@ describe('skein contracts', () => {
   });
 
   test('checks an exported contract against the built-in one', async () => {
-    const { document } = await json(['show', 'fleet.event.offer.v1']);
+    const { document } = await json(['show', 'system.intent.halt.v1']);
     const kept = file('offer.json', document);
-    expect(await json(['check', kept, 'fleet.event.offer.v1'])).toMatchObject({ code: 0, document: { bump: 'none' } });
+    expect(await json(['check', kept, 'system.intent.halt.v1'])).toMatchObject({ code: 0, document: { bump: 'none' } });
     const later = file('later.json', { ...document, ttlMax: 1 });
     expect(await json(['check', kept, later])).toMatchObject({
       code: 1,

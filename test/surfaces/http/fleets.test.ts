@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { partitionDirectory } from '../../../src/features/fleet/names.ts';
 import { pruneHosts } from '../../../src/operations/ledger/index.ts';
-import { agent, defineContract, fleet, openShard, Type } from '../../../src/entry/index.ts';
+import { agent, defineContract, fleet, Type } from '../../../src/entry/index.ts';
 import { type Api, startApi } from './fixture.ts';
 import { allPages, desk, outlineOf, reachesState, timelinePath } from './fleets-desk.ts';
 
@@ -211,15 +211,14 @@ describe('a stopped fleet', () => {
   });
 });
 
-it('shows a fleet that a program opened, and shards', async () => {
+it('shows a fleet that a program opened', async () => {
   const Tick = defineContract('tick', Type.Object({}));
   const flow = await fleet({
     name: 'clock',
     inputs: [Tick],
     agents: [agent('nap', { inputs: [Tick] }, (_, ctx) => ctx.sleep(1))],
   }).open({ home: api.home });
-  const shard = await openShard({ home: api.home, name: 'worker', work: { add: () => 1 } });
-  onTestFinished(async () => void (await Promise.all([flow.close(), shard.close()])));
+  onTestFinished(() => flow.close());
   const { id } = await flow.send(Tick, {});
   await flow.settled();
   expect((await api.get('/fleets')).body.items[0]).toMatchObject({
@@ -229,9 +228,6 @@ it('shows a fleet that a program opened, and shards', async () => {
     completed: 1,
   });
   expect(outlineOf(await timeline(id, 'clock'))).toContain('nap sleep : completed');
-  expect((await api.get('/shards')).body.items).toContainEqual(
-    expect.objectContaining({ name: 'worker', capabilities: ['add'] }),
-  );
 });
 
 it('shows the final state of an input whose call was withdrawn or whose message the policy denied', async () => {

@@ -1,5 +1,4 @@
 /** Ranks the bids for a request. The result depends only on its arguments, so every node agrees on it. */
-import type { fleet } from '../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import { CapabilityMatcher } from '../../../core/structures/capability-matcher.ts';
 
@@ -10,11 +9,9 @@ import { CapabilityMatcher } from '../../../core/structures/capability-matcher.t
  * 2. lower cost,
  * 3. a hash of the request id and the address, which spreads ties evenly.
  */
-export function rankBids<B extends { readonly address: string; readonly scope: fleet.Scope; readonly cost: number }>(
-  request: string,
-  bids: readonly B[],
-  scope: fleet.Scope,
-): B[] {
+export function rankBids<
+  B extends { readonly address: string; readonly scope: Readonly<Record<string, string>>; readonly cost: number },
+>(request: string, bids: readonly B[], scope: Readonly<Record<string, string>>): B[] {
   const shuffled = bids
     .map((bid) => ({ bid, lot: sha256Hex(`${request} ${bid.address}`) }))
     .toSorted((a, b) => (a.lot < b.lot ? -1 : 1));

@@ -5,7 +5,6 @@
  * - A shard of the kind `geographic` runs only on nodes of its scope's region.
  * - A shard of the kind `swat` bids only for requests that name an unresolved incident.
  */
-import { fleet } from '../../../core/contracts/index.ts';
 import { checkArgument, checkOptions, InvalidOptionError, is } from '../../../core/kernel/index.ts';
 import { aContract, schemaFieldNames } from '../../../core/protocol/index.ts';
 import { aFlag } from '../engine/definition/flag.ts';
@@ -28,7 +27,7 @@ const aPeriod = is.integer(1, 2 ** 31 - 1);
 
 const RULES = {
   offers: is.required(is.listOf(aContract, 1)),
-  kind: is.oneOf(...fleet.SHARD_KINDS),
+  kind: is.oneOf('domain', 'geographic', 'workload', 'swat', 'replica'),
   scope: is.recordOf(is.text),
   trust: is.integer(TRUST_MIN, TRUST_MAX),
   maxCostUsd: is.rule('a positive number of US dollars', (usd) => Number.isFinite(usd) && (usd as number) > 0),

@@ -1,7 +1,6 @@
 /**
  * The types of `shard()`, which defines an agent of a fleet that bids for requests: its options, and the agent that it returns.
  */
-import type { fleet } from '../../../core/contracts/index.ts';
 import type { Contract, DataOf } from '../../../core/protocol/index.ts';
 import type { Agent, AgentOptions, FeatureFlag, Handler } from '../engine/index.ts';
 import type { ShardSupport } from '../types.ts';
@@ -38,12 +37,12 @@ export interface FleetShardOptions<
    * `geographic` runs only on nodes in `scope.region`. `swat` bids only for requests whose `incident` field names an open
    * incident. `replica` is a standby for other shards. Default: `domain`, an ordinary shard.
    */
-  readonly kind?: fleet.ShardKind;
+  readonly kind?: 'domain' | 'geographic' | 'workload' | 'swat' | 'replica';
   /**
    * Labels that are compared with the request's fields of the same names. An equal value ranks the shard higher, and a different
    * value excludes it.
    */
-  readonly scope?: fleet.Scope;
+  readonly scope?: Readonly<Record<string, string>>;
   /** Its trust level, from 1 to 10. The fleet's policy reads it as `principal.trust` or `resource.trust`. Default: 1. */
   readonly trust?: number;
   /**

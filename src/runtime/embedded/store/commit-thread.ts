@@ -11,15 +11,11 @@ import type { LedgerEntry } from '../../../core/ports/index.ts';
 import { StoreError } from '../../../core/ports/store.ts';
 import { storeError } from './database.ts';
 import type { CommitThreadData, FromCommitThread, ToCommitThread } from './messages.ts';
-import type { SharedStore } from './commit-threads.ts';
 import { Partition } from './partition.ts';
 
 const WITNESS_MS = 10_000; // how often the witness countersigns; it cannot detect the loss of entries newer than this
 
-// A dedicated thread gets its store in `workerData`. A thread that several stores share gets none, and instead receives a message
-// with a port for each store.
-if (workerData === null) parentPort!.on('message', (store: SharedStore) => serve(store.data, store.port));
-else serve(workerData as CommitThreadData, parentPort!);
+serve(workerData as CommitThreadData, parentPort!);
 
 /**
  * Opens one store file, sends its records to the main thread, and then handles the requests on `port`. `Partition` is the open
@@ -51,14 +47,6 @@ function serve(data: CommitThreadData, port: MessagePort): void {
     for (const page of partition.recordPages()) reply({ kind: 'page', page });
     reply({ kind: 'opened', incarnation, ledgerLength });
     const witnessTimer = data.witness === null ? undefined : setInterval(() => partition.submitToWitness(), WITNESS_MS).unref();
-    let isReleased = false;
-    // A shared thread outlives its stores, so it must clean up after one that was dropped without being closed.
-    port.once('close', () => {
-      clearInterval(witnessTimer);
-      if (isReleased || hasFailed) return;
-      hasFailed = true;
-      partition.close();
-    });
     maintainSoon(partition);
     port.on('message', (message: ToCommitThread) => {
       if (message.kind === 'commit') {
@@ -72,7 +60,6 @@ function serve(data: CommitThreadData, port: MessagePort): void {
       } else {
         isClosed = true;
         partition.close();
-        isReleased = true;
         reply({ kind: 'closed' });
         port.close();
       }

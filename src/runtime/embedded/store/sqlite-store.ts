@@ -6,6 +6,7 @@
  *   commit 1 ──▶ in flight ───fsync──▶ done(1)
  *     commit 2, 3, 4 ──▶ collected ───▶ in flight (one transaction) ──fsync──▶ done(2) done(3) done(4)
  */
+import type { Worker } from 'node:worker_threads';
 import { hash, randomUUID } from 'node:crypto';
 import { statfs } from 'node:fs';
 import { dirname, resolve } from 'node:path';
@@ -27,10 +28,10 @@ import type {
 } from '../../../core/ports/index.ts';
 import { StoreError } from '../../../core/ports/store.ts';
 import { ownIdentity } from '../process-identity.ts';
-import { type CommitThread, startCommitThread } from './commit-threads.ts';
+import { startCommitThread } from './commit-threads.ts';
 import { compareRecords } from './database.ts';
 import type { CommitThreadData, FromCommitThread, ToCommitThread, WitnessPlace } from './messages.ts';
-import { DIGESTED_REALM, isOutgoing, PendingInputs } from './history/journal.ts';
+import { DIGESTED_REALM, PendingInputs } from './history/journal.ts';
 import { type LedgerEnd, ledgerWriter, Packet } from './packing.ts';
 
 const GROUP_COMMITS_MAX = 512; // with the byte limit, bounds how long the first commit of a group waits
@@ -56,13 +57,6 @@ export interface SqliteStoreOptions {
   readonly erases?: true;
   /** The witness that countersigns checkpoints. Without one, only the host vouches for its ledger. */
   readonly witness?: WitnessPlace;
-  /** Shares one commit thread with other stores that set this. It suits many small stores, since a thread costs about 15 MB. */
-  readonly sharedThread?: true;
-  /**
-   * If set, a commit that sends a message to another host also adds a digest (hash) of its journal rows to the ledger, so that
-   * the message can be proven later. The stores of fleets and flows (`DIGESTED_REALM`) add one for every commit.
-   */
-  readonly digestsSent?: true;
 }
 
 type CommitDone = (error: StoreError | null, sequence: number) => void;
@@ -106,7 +100,7 @@ export class SqliteStore implements Store, Ledger, Journal {
   readonly #options: SqliteStoreOptions;
   #state: 'closed' | 'opening' | 'open' | 'closing' | 'failed' = 'closed';
   #failure: StoreError | null = null;
-  #thread: CommitThread | null = null;
+  #thread: Worker | null = null;
   #nextSequence = 1;
   #incarnation = 0;
   /** Groups sent to the commit thread, oldest first. */
@@ -189,7 +183,7 @@ export class SqliteStore implements Store, Ledger, Journal {
       owner: ownIdentity(),
       instance: randomUUID(),
     };
-    const thread = startCommitThread(workerData, this.#options.sharedThread === true);
+    const thread = startCommitThread(workerData);
     this.#thread = thread;
     thread.on('message', (message: FromCommitThread) => {
       if (this.#thread === thread) this.#onThreadMessage(message);
@@ -222,8 +216,7 @@ export class SqliteStore implements Store, Ledger, Journal {
       this.#waitingGroups.push(group);
     }
     const before = group.packet.length;
-    const isDigested =
-      this.#options.realm === DIGESTED_REALM || (this.#options.digestsSent === true && commit.writes.some(isOutgoing));
+    const isDigested = this.#options.realm === DIGESTED_REALM;
     if (this.#options.journal === undefined) {
       group.packet.add(commit);
     } else if (!isDigested) {

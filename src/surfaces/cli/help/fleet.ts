@@ -403,32 +403,19 @@ export const FLEET: Commands = {
     load: async () => (await import('../fleet/commands/soak.ts')).soakCommand,
   },
   shards: {
-    usage: '[status | init | spawn | retire] [file] [shard...]',
+    usage: '[status | spawn SHARD | retire SHARD]',
     argumentsMax: 200,
     summary: 'Show, start and retire shards',
     description: [
-      'A shard is an agent of a fleet that bids for requests: define it with `shard()`, and start it with `skein up`. `init` and `spawn <file>` are for standalone shards, which are processes without a fleet.',
+      'A shard is an agent of a fleet that bids for requests: define it with `shard()`, and start it with `skein up`.',
     ],
     subcommands: [
-      ['status', 'Show the shards, also those of fleets, and their health (default)'],
-      ['init', 'Write a starter file with standalone shards'],
-      ['spawn <file> [shard...]', 'Start the shards that a file defines'],
+      ['status', 'Show the shards and the health graph (default)'],
       ['spawn <shard>', 'Add an instance of a shard, or return a retired shard to service'],
-      ['retire <shard...>', 'Hand off the work of one instance, or of a shard that has no instances'],
+      ['retire <shard>', 'Hand off the work of one instance, or of a shard that has no instances'],
     ],
     flags: {
-      fleet: { type: 'string', value: 'NAME', help: 'Only this group of shards, or the shards of this fleet' },
-      name: {
-        type: 'string',
-        value: 'NAME',
-        subcommands: ['spawn'],
-        help: 'spawn: start one shard of the file under another name, as a replica or standby',
-      },
-      foreground: {
-        type: 'boolean',
-        subcommands: ['spawn'],
-        help: 'spawn: run the shards in this process until it is interrupted',
-      },
+      fleet: { type: 'string', value: 'NAME', help: 'Only the shards of this fleet' },
       all: { type: 'boolean', subcommands: ['retire'], help: 'retire: the whole shard, instead of one instance' },
       reason: {
         type: 'string',
@@ -437,7 +424,7 @@ export const FLEET: Commands = {
         help: 'spawn, retire: reason to record in the ledger',
       },
       ...HOME,
-      ...forSubcommands(CLUSTER, ['status', 'spawn', 'retire']),
+      ...CLUSTER,
     },
     commonFlags: ['fleet', 'reason'],
     examples: [

@@ -1,29 +1,27 @@
 /**
- * Renders the part of `skein status` about fleets, flows, shards, memories and other hosts. A fleet's own shard is not listed
- * separately, and its memory only beside other memories, under the fleet's name.
+ * Renders the part of `skein status` about fleets, flows, memories and other hosts. A fleet's memory is listed only beside other
+ * memories, under the fleet's name.
  */
 import type { FleetVitals } from '../../../features/fleet/index.ts';
 import { FLOW_HOST, owningFleet } from '../../../operations/host-names.ts';
 import type { Attention, HostRow, HostsStatus } from '../../../operations/index.ts';
 import { bytes, type Cell, clean, type Style, symbol, table } from '../../shared/terminal.ts';
 import { agentTable, flowTable } from '../commands/flow.ts';
-import { shardLines } from '../shards/text.ts';
 
 /**
  * Hosts are identified by their ledger name. For a flow, that is the prefix `FLOW_HOST` followed by the flow's name. `flows`
  * includes the fleets, and `fleets` has their names. `hasWaitingTasks` means that something else needs attention.
  */
 export function hostsText(status: HostsStatus, style: Style, hasWaitingTasks = false): string[] {
-  const { attention, flows, fleets, health, hosts } = status;
+  const { attention, flows, fleets, hosts } = status;
   const isStandalone = ({ ledger }: { readonly ledger: string }): boolean => owningFleet(ledger, fleets) === null;
-  const shards = status.shards.filter(isStandalone);
   const memories = status.memories.some(isStandalone) ? status.memories : [];
-  const shown = new Set([...[...shards, ...memories].map(({ ledger }) => ledger), ...flows.map(({ name }) => FLOW_HOST + name)]);
+  const shown = new Set([...memories.map(({ ledger }) => ledger), ...flows.map(({ name }) => FLOW_HOST + name)]);
   const others = hosts.filter(({ name }) => !shown.has(name) && isStandalone({ ledger: name }));
   const section = (title: string, rows: readonly Cell[][]): string[] =>
     rows.length === 0 ? [] : [style.paint('strong', title), ...table(style, rows, [0])];
   // "Nothing needs attention" is about agents that keep running, and would contradict a list of waiting tasks.
-  const isQuiet = hasWaitingTasks || flows.length + shards.length + others.length === 0;
+  const isQuiet = hasWaitingTasks || flows.length + others.length === 0;
   const findHost = (ledger: string): HostRow => hosts.find(({ name }) => name === ledger)!;
   return [
     isQuiet && attention.length === 0 ? [] : attentionLines(attention, fleets, style),
@@ -35,7 +33,6 @@ export function hostsText(status: HostsStatus, style: Style, hasWaitingTasks = f
       'stores',
       Array.from(status.vitals, ([name, { storeBytes }]) => [{ text: name }, { text: bytes(storeBytes) }]),
     ),
-    shards.length === 0 ? [] : shardLines({ shards, health, unreadable: [] }, style),
     section(
       'memories',
       memories.map(({ host, ledger }) => hostCells(owningFleet(ledger, fleets) ?? host ?? 'default', findHost(ledger))),

@@ -40,13 +40,6 @@ export function scaleShard(
       next: 'add --fleet NAME',
     });
   }
-  if (flags.words.length > 2 || flags.on('foreground') || flags.text('name') !== null) {
-    throw new ProblemError({
-      kind: 'usage',
-      what: `skein shards ${action} takes one shard of a fleet, and neither --name nor --foreground`,
-      next: 'skein help shards',
-    });
-  }
   const command = shard!.command ?? instances?.command;
   if (command === undefined) throw refuse('its fleet has not been started with this version of Skein', 'skein up');
   if (!['running', 'degraded', 'over budget', 'retiring', 'retired'].includes(state))

@@ -50,8 +50,7 @@ export async function openPartitions(definition, { count = 3, seed = 1, faults =
   });
   const backend = {
     blobs: fileBlobs(join(home, 'blobs')),
-    store: ({ realm, host }) =>
-      new SqliteStore({ path: join(home, `${host}.db`), realm, host, journal: 'contracts', sharedThread: true }),
+    store: ({ realm, host }) => new SqliteStore({ path: join(home, `${host}.db`), realm, host, journal: 'contracts' }),
     committedAt: async () => 0,
   };
   const start = async (number, code) => {

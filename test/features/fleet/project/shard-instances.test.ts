@@ -1,10 +1,11 @@
 /** The instances of a shard in an embedded fleet and in a simulation. */
-import { afterEach, describe, expect, it } from 'vitest';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { defineContract, fleet, simulateFleet, Type } from '../../../../src/entry/index.ts';
 import { IncidentStatus, shard } from '../../../../src/entry/shards.ts';
 import { until } from '../../../support/poll.ts';
-import { runCommand } from '../../shards/command.ts';
-import { useShards } from '../../shards/fixture.ts';
+import { runCommand } from '../../../support/run-command.ts';
+import { temporaryDirectory } from '../../../support/temporary.ts';
 
 const POLLING = { interval: 5 };
 
@@ -12,13 +13,16 @@ const text = Type.Optional(Type.String());
 const Fix = defineContract('fix', Type.Object({ incident: text, service: text, n: Type.Optional(Type.Integer()) }), {
   orderingKey: 'service',
 });
-const fixture = useShards();
+let home;
+beforeEach(() => {
+  home = join(temporaryDirectory('shards'), '.skein');
+});
 const opened = [];
 const open = async (agents, options = {}) => {
-  opened.push(await fleet({ name: 'ops', agents, ...options }).open({ home: fixture.home }));
+  opened.push(await fleet({ name: 'ops', agents, ...options }).open({ home }));
   return opened.at(-1);
 };
-const skein = (...args) => runCommand(fixture.home, ...args).ended;
+const skein = (...args) => runCommand(home, ...args).ended;
 const instances = async () => JSON.parse((await skein('shards', '--json')).output).fleetShards[0].instances;
 
 /** A shard whose handlers hold their slots until `release` is called. */
@@ -83,7 +87,7 @@ describe('the instances of a shard', () => {
     const { definition, log, release } = held({ min: 0, max: 2 }, { kind: 'swat' });
     const events = [];
     const app = await fleet({ name: 'ops', agents: [definition] }).open({
-      home: fixture.home,
+      home,
       onEvent: (one) => events.push(one),
     });
     opened.push(app);
@@ -103,7 +107,7 @@ describe('the instances of a shard', () => {
     release();
     expect(await app.call(Fix, { incident: 'c' })).toBe('pool of fix-3');
     await opened.pop().close();
-    const replayed = await fleet({ name: 'ops', agents: [definition] }).replay({ home: fixture.home });
+    const replayed = await fleet({ name: 'ops', agents: [definition] }).replay({ home });
     expect(replayed).toMatchObject({ differing: 0, first: null });
   });
 

@@ -1,20 +1,11 @@
 /** Shards as agents of an embedded fleet. */
-import { describe, expect, it, afterEach } from 'vitest';
-import { z } from 'zod';
-import {
-  agent,
-  defineContract,
-  defineFlag,
-  fleet,
-  NonRetryableError,
-  offer,
-  simulateFleet,
-  Type,
-} from '../../../../src/entry/index.ts';
-import { capabilityContract, IncidentStatus, shard, shardFromDefinition } from '../../../../src/entry/shards.ts';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { agent, defineContract, defineFlag, fleet, NonRetryableError, simulateFleet, Type } from '../../../../src/entry/index.ts';
+import { IncidentStatus, shard } from '../../../../src/entry/shards.ts';
 import { until } from '../../../support/poll.ts';
-import { runCommand } from '../../shards/command.ts';
-import { useShards } from '../../shards/fixture.ts';
+import { runCommand } from '../../../support/run-command.ts';
+import { temporaryDirectory } from '../../../support/temporary.ts';
 import { pathsContaining } from '../../../support/stored-files.ts';
 import { expectTrustLevels, TRUSTING } from './shard-trust.ts';
 
@@ -25,10 +16,13 @@ const Fix = defineContract('fix', Type.Object({ domain: text, incident: text, se
 const Alert = defineContract('alert', Type.Object({}));
 const named = (name, options = {}, handler = (_request, _ctx): unknown => name) =>
   shard(name, { offers: [Fix], ...options }, handler);
-const fixture = useShards();
+let home;
+beforeEach(() => {
+  home = join(temporaryDirectory('shards'), '.skein');
+});
 const opened = [];
 const open = async (agents, options = {}) => {
-  opened.push(await fleet({ name: 'ops', agents, ...options }).open({ home: fixture.home }));
+  opened.push(await fleet({ name: 'ops', agents, ...options }).open({ home }));
   return opened.at(-1);
 };
 
@@ -247,25 +241,7 @@ describe('shards in a fleet', () => {
     expect((await app.result(first.id))[0]).toBe(5);
     expect(events).toEqual(['done', 'done', 'undone']);
     await app.close();
-    expect(await fleet({ name: 'ops', agents }).replay({ home: fixture.home })).toMatchObject({ messages: 1, differing: 0 });
-  });
-
-  it('can be built from standalone openShard definitions, and then accept large inputs', async () => {
-    const Echo = defineContract('echo', z.object({ text: z.string() }), { result: z.number() });
-    const app = await open(
-      [
-        { name: 'echo', offers: [offer(Echo, (request) => request.text.length)] },
-        {
-          name: 'app',
-          work: {
-            self_healing: async (work) => (await work.shard.need(Echo, work.input)).result,
-            look: (work) => work.shard.health(),
-          },
-        },
-      ].map(shardFromDefinition),
-    );
-    expect(await app.call(capabilityContract('self_healing'), { text: 'a'.repeat(300_000) })).toBe(300_000);
-    await expect(app.call(capabilityContract('look'), null)).rejects.toThrow('shard.health works only with openShard()');
+    expect(await fleet({ name: 'ops', agents }).replay({ home })).toMatchObject({ messages: 1, differing: 0 });
   });
 
   it('award a request once under simulated crashes', async () => {
@@ -298,7 +274,7 @@ describe('shards in a fleet', () => {
         ctx.step('read', () => 'quokka').then(() => Promise.reject(new Error('down'))),
       ),
     ]);
-    const isStored = () => pathsContaining(fixture.home, 'quokka').length > 0;
+    const isStored = () => pathsContaining(home, 'quokka').length > 0;
     await expect(app.call(Fix, {}, { user: 'ada' })).rejects.toThrow('down');
     expect(JSON.stringify(await app.exportUser('ada'))).toContain('quokka');
     await app.forgetUser('ada');
@@ -307,7 +283,7 @@ describe('shards in a fleet', () => {
   });
 
   it('are listed by skein shards', async () => {
-    const skein = async (...args) => (await runCommand(fixture.home, ...args).ended).output;
+    const skein = async (...args) => (await runCommand(home, ...args).ended).output;
     const listed = async (...args) => JSON.parse(await skein('shards', '--json', ...args)).fleetShards;
     const app = await open([named('data', { scope: { domain: 'data' } }), named('swat', { kind: 'swat' })]);
     await app.call(Fix, {});
@@ -334,7 +310,7 @@ describe('shards in a fleet', () => {
     await called.promise;
     await app.close();
     keys.length = 1;
-    const { failing } = await fleet({ name: 'ops', agents, strictReplay: true }).replay({ home: fixture.home });
+    const { failing } = await fleet({ name: 'ops', agents, strictReplay: true }).replay({ home });
     expect(failing).toBeUndefined();
     expect(keys).toEqual([keys[0], keys[0]]);
   });
@@ -342,7 +318,6 @@ describe('shards in a fleet', () => {
   it('reject invalid definitions', async () => {
     expect(() => named('a', { kind: 'geographic' })).toThrow('needs a region');
     expect(() => named('a', { maxCostUsd: Number.NaN })).toThrow('maxCostUsd');
-    expect(() => shardFromDefinition({ name: 'a', work: { a() {} }, requires: { a: { trust: 2 } } })).toThrow('"requires"');
     await expect(open([named('a'), agent('b', { offers: [Fix] }, () => {})])).rejects.toThrow('with shard()');
   });
 });

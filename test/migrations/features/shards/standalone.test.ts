@@ -7,6 +7,7 @@ import { entity, Health, shard } from '../../../../src/entry/shards.ts';
 import { changeShardStore, readShardStores, recordWrite } from '../../../../src/migrations/features/fleet/shards/shard-stores.ts';
 import { hostId } from '../../../../src/platform/host-address.ts';
 import { cli, expectVerified } from '../../../features/fleet/erasure.ts';
+import { checkSender } from '../../../features/fleet/mesh/member-proofs.ts';
 import { opened } from '../../../features/fleet/running-fleets.ts';
 import { blockOf, blocksOf, scratchProject } from '../../../manual/examples.ts';
 import { hasPostgres, PostgresServer } from '../../../runtime/postgres/server.ts';
@@ -83,7 +84,7 @@ describe('the state directory of killed standalone shards', { timeout: 180_000 }
     await expectVerified(place);
   });
 
-  it.skipIf(!hasPostgres)('gives them to a cluster in PostgreSQL too', async () => {
+  it.skipIf(!hasPostgres)('with PostgreSQL, gives them to a cluster too', async () => {
     const server = await PostgresServer.shared();
     onTestFinished(() => server.stop());
     const place = storedShards();
@@ -123,7 +124,9 @@ describe('the state directory of killed standalone shards', { timeout: 180_000 }
 
     const Untyped = entity('entity', Type.Object({ level: Type.Number() }));
     const archived = [];
-    const { read } = await openOps(place, { more: [Untyped, agent('archive', { offers: [Archive] }, (data) => void archived.push(data))] });
+    const { read } = await openOps(place, {
+      more: [Untyped, agent('archive', { offers: [Archive] }, (data) => void archived.push(data))],
+    });
     expect(await read('pump', Untyped)).toEqual({ level: 7 });
     await until(() => archived.length > 0);
     expect(archived).toEqual([{ year: 2020 }]);
@@ -131,7 +134,7 @@ describe('the state directory of killed standalone shards', { timeout: 180_000 }
   });
 
   it('does not choose between two fleets, and does not overwrite an entity that a fleet has', async () => {
-    const place = storedShards(temporaryDirectory('shards'));
+    const place = storedShards();
     rmSync(place.home, { recursive: true });
     mkdirSync(place.home, { mode: 0o700 });
     await (await openOps(place, { name: 'staging' })).app.close();
@@ -150,7 +153,9 @@ describe('the state directory of killed standalone shards', { timeout: 180_000 }
     expect(place.warnings.join('\n')).toMatch(/kind service .*the fleets (staging and ops|ops and staging) both match/);
     await undecided.app.close();
 
-    await (await opened(fleet({ name: 'staging', agents: [agent('idle', { inputs: [Ticket] }, () => {})] }), { home: place.home })).close();
+    await (
+      await opened(fleet({ name: 'staging', agents: [agent('idle', { inputs: [Ticket] }, () => {})] }), { home: place.home })
+    ).close();
     const decided = await openOps(place);
     expect(await decided.read('api')).toMatchObject({ p95: 850.5 });
     expect(await decided.read('queue')).toEqual({ status: 'own' });
@@ -162,12 +167,20 @@ describe('the state directory of killed standalone shards', { timeout: 180_000 }
     const place = storedShards();
     const monitor = readShardStores(place.home, expect.unreachable).find(({ name }) => name === 'monitor');
     const asked = { need_type: 'ops_intent_plan_v1', input: '{"p95":5,"target":1}' };
-    const handedOver = { asked, at: 0, fence: 0, tried: [], end: { status: 'failed', detail: 'this shard retired: app took over' } };
+    const handedOver = {
+      asked,
+      at: 0,
+      fence: 0,
+      tried: [],
+      end: { status: 'failed', detail: 'this shard retired: app took over' },
+    };
     const [lost, delivered] = ['a'.repeat(32), 'b'.repeat(32)];
     const writes = [
       recordWrite('fleet', 'need', lost, handedOver),
       recordWrite('fleet', 'need', delivered, handedOver),
-      recordWrite('host', 'peer-outbox', 'c'.repeat(32), { envelope: { type: 'fleet.intent.handoff.v1', data: { task_id: lost } } }),
+      recordWrite('host', 'peer-outbox', 'c'.repeat(32), {
+        envelope: { type: 'fleet.intent.handoff.v1', data: { task_id: lost } },
+      }),
     ];
     await changeShardStore(place.home, monitor, ({ commit }) => commit(writes, []));
 
@@ -205,14 +218,29 @@ describe('the state directory of killed standalone shards', { timeout: 180_000 }
     await expectMigrated(place, await openOps(copy));
   });
 
+  it('proves what a shard sent, and attributes it to no other', async () => {
+    const place = storedShards();
+    const asked = await cli(place, 'proof', 'host/fleet/app');
+    const answered = await cli(place, 'proof', 'host/fleet/planner');
+
+    expect((await checkSender(answered, 'planner')).sent).toMatchObject([{ data: { result: '{"workers":1}' } }]);
+    expect(await checkSender(asked, 'planner')).toMatchObject({ code: 1, sound: true });
+    expect(await checkSender({ ...asked, shard: 'planner' }, 'planner')).toMatchObject({ code: 1, sound: false });
+    expect(await checkSender({ ...answered, keys: asked.keys }, 'planner')).toMatchObject({ code: 1, sound: false });
+  });
+
   it("erases a user from the fleets' shards and from the shard that served them, and keeps other users", async () => {
     const place = storedShards();
     const holders = (text) => pathsContaining(place.home, text).join();
     for (const name of ['translator', 'fleet-desk', 'fleet-stock']) expect(holders('quince')).toContain(hostId('fleet', name));
 
     // Her last message is open, and ends when its fleet next starts.
-    await cli(place, 'forget', '--user', 'ann', '--fleet', 'desk', '--yes');
-    const desk = await opened(fleet({ name: 'desk', agents: [agent('clerk', { inputs: [Ticket] }, () => {})] }), { home: place.home });
+    const { out } = await cli(place, 'forget', '--user', 'ann', '--fleet', 'desk');
+    for (const name of ['translator', 'fleet-desk', 'fleet-stock'])
+      expect(holders('quince'), out).not.toContain(hostId('fleet', name));
+    const desk = await opened(fleet({ name: 'desk', agents: [agent('clerk', { inputs: [Ticket] }, () => {})] }), {
+      home: place.home,
+    });
     expect((await desk.forgetUser('ann')).unreached).toEqual([]);
     await desk.close();
 
@@ -228,7 +256,7 @@ describe('the state directory of killed standalone shards', { timeout: 180_000 }
     await app.close();
     expect(pathsContaining(place.home, 'loquat').join()).toContain('shard-payloads');
 
-    const erased = await cli(place, 'forget', '--user', 'cy', '--fleet', 'ops', '--yes');
+    const erased = await cli(place, 'forget', '--user', 'cy', '--fleet', 'ops');
     expect(erased.code, erased.out + erased.err).toBe(0);
     expect(pathsContaining(place.home, 'loquat')).toEqual([]);
     await expectVerified(place);
@@ -241,6 +269,6 @@ describe('the state directory of killed standalone shards', { timeout: 180_000 }
 
     expect(code, stderr).toBe(0);
     expect(stdout).toMatch(/p95: 850\.5[^]*workers: 9/);
-    expect(stderr).toContain('it took 3 open requests');
+    expect(stderr).toContain('it took 4 open requests');
   });
 });

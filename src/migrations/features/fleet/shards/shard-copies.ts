@@ -39,7 +39,8 @@ const PAYLOAD_FILE = /(?<!\\)"file:(\d+-[0-9a-f]{8}-[0-9a-f]{64}\.json)"/g;
 /** Returns notes on what remains. `user` is the hash of their id. */
 export async function eraseShardCopies(home: string, fleet: string, user: string): Promise<string[]> {
   const notes: string[] = [];
-  const onError = (error: unknown): void => void notes.push(`a store may have a shard's copy of their data: ${errorMessage(error)}`);
+  const onError = (error: unknown): void =>
+    void notes.push(`a store may have a shard's copy of their data: ${errorMessage(error)}`);
   const stores = readShardStores(home, onError, [hostId('flow', partitionHost(fleet, 0))]);
   const migrated = stores
     .flatMap((store) => [...tableOf<ShardRequest>(store, 'need')])
@@ -48,9 +49,9 @@ export async function eraseShardCopies(home: string, fleet: string, user: string
 
   for (const store of stores) {
     const owner = { namesUser: callerTest(store, fleet, user), migrated };
-    await changeShardStore(home, store, (closed) => eraseRequests(home, sqliteErasable(store.path, closed.store), closed, owner)).catch(
-      (error: unknown) => notes.push(`the shard ${store.name} may keep a copy of their data: ${errorMessage(error)}`),
-    );
+    await changeShardStore(home, store, (closed) =>
+      eraseRequests(home, sqliteErasable(store.path, closed.store), closed, owner),
+    ).catch((error: unknown) => notes.push(`the shard ${store.name} may keep a copy of their data: ${errorMessage(error)}`));
   }
   return notes;
 }

@@ -7,6 +7,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { canonicalJson, errorMessage, type Json, sha256Hex } from '../../../../core/kernel/index.ts';
+import { plural } from '../../../../core/kernel/plural.ts';
 import type { Contract } from '../../../../core/protocol/index.ts';
 import { userHash } from '../../../../core/protocol/user-key.ts';
 import { namedUser } from '../../../../features/fleet/engine/core/users.ts';
@@ -95,7 +96,9 @@ async function migrate(fleet: OpeningFleet): Promise<void> {
       await moveEntities(migration, group);
       await moveRequests(migration, group);
     } else {
-      warn(`the standalone shard ${running.name} still runs in process ${running.pid}: stop it and restart this fleet, to move its data`);
+      warn(
+        `the standalone shard ${running.name} still runs in process ${running.pid}: stop it and restart this fleet, to move its data`,
+      );
     }
   }
 }
@@ -121,14 +124,17 @@ function claim(
   const takers = candidates.filter(([, types]) => types.some((type) => data.isFor(type))).map(([name]) => name);
   if (takers.length === 0) return { reason: `${data.remedy} in ${isNamed ? `the fleet ${group.name}` : 'a fleet'}` };
   if (!takers.includes(definition.name)) return { reason: null };
-  if (takers.length > 1) return { reason: `the fleets ${takers.join(' and ')} both match, so start all but one without it once` };
+  if (takers.length > 1)
+    return { reason: `the fleets ${takers.join(' and ')} both match: take it out of all but one, and restart them` };
 
   const rival = isNamed ? undefined : groups.find((other) => other !== group && !offered.has(other.name) && data.isIn(other));
   if (rival !== undefined) {
     return { reason: `the groups of shards ${group.name} and ${rival.name} both match, so name a fleet after one of them` };
   }
   const [contract, another] = definition.offers.filter(({ type }) => data.isFor(type));
-  return another === undefined ? contract! : { reason: `${contract!.type} and ${another.type} both match, so start once with one` };
+  return another === undefined
+    ? contract!
+    : { reason: `${contract!.type} and ${another.type} both match, so start once with one` };
 }
 
 async function moveEntities(migration: Migration, group: Group): Promise<void> {
@@ -155,7 +161,9 @@ async function moveEntities(migration: Migration, group: Group): Promise<void> {
   const marks = moved.map((id) => recordWrite(SHARD_ACTOR, 'migrated', id, { fleet: definition.name }));
   const entry = { kind: 'decision', body: { entities: moved.length, moved_to: definition.name } } as const;
   for (const store of group.standalone) await changeShardStore(home, store, ({ commit }) => commit(marks, [entry]));
-  warn(`it took ${moved.length} entities from standalone shards. "skein dlq" lists the values that it could not apply`);
+  warn(
+    `it took ${moved.length === 1 ? '1 entity' : `${moved.length} entities`} from standalone shards. "skein dlq" lists the values that it could not apply`,
+  );
 }
 
 /** A value that the schema rejects becomes a dead letter, like any such delta. */
@@ -198,7 +206,7 @@ async function moveRequests(migration: Migration, group: Group): Promise<void> {
       for (const change of changes) await change(closed);
     });
   }
-  if (moved > 0) warn(`it took ${moved} open requests from standalone shards. Retry or drop them: skein dlq`);
+  if (moved > 0) warn(`it took ${plural(moved, 'open request')} from standalone shards. Retry or drop them: skein dlq`);
 }
 
 /** Returns the hash of the request's user, or why it was not sent. */

@@ -1,5 +1,5 @@
 /**
- * The response schemas of the routes for fleets, their messages and shards. Times are milliseconds since the epoch. The schema
+ * The response schemas of the routes for fleets and their messages. Times are milliseconds since the epoch. The schema
  * `Count` stands for any number, including times and durations.
  */
 import type { Static, TSchema } from 'typebox';
@@ -321,30 +321,6 @@ export const MessageTimeline = Type.Object(
     notes: Notes,
   },
   { title: 'MessageTimeline' },
-);
-
-export const ShardList = Type.Object(
-  {
-    ...Page(
-      Type.Object(
-        {
-          name: Text,
-          group: Text,
-          state: Text,
-          role: MaybeText,
-          capabilities: Texts,
-          activeTasks: Count,
-          load: MaybeCount,
-          completed: MaybeCount,
-          failed: MaybeCount,
-          averageLatencyMs: MaybeCount,
-        },
-        { title: 'ShardRow' },
-      ),
-    ).properties,
-    notes: Notes,
-  },
-  { title: 'ShardList' },
 );
 
 export type FleetDetail = Static<typeof FleetDetail>;

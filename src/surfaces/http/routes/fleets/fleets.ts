@@ -1,4 +1,4 @@
-/** The routes that describe the fleets, flows and shards of the state directory and its cluster, running or stopped. */
+/** The routes that describe the fleets and flows of the state directory and its cluster, running or stopped. */
 import type { AgentStatus } from '../../../../features/fleet/engine/index.ts';
 import { errorMessage, SkeinError } from '../../../../core/kernel/index.ts';
 import { readFleetSeries, requireFleet, type StoredFleet } from '../../../../operations/index.ts';
@@ -8,7 +8,7 @@ import { Type } from '../../../../core/protocol/index.ts';
 import { hideLogins } from '../../../shared/surface.ts';
 import { PAGE, paginate } from '../../pagination.ts';
 import { type Route, route } from '../../route.ts';
-import { FleetDetail, FleetList, FleetSeries, ShardList } from './fleets-schemas.ts';
+import { FleetDetail, FleetList, FleetSeries } from './fleets-schemas.ts';
 
 export const FLEET_ROUTES: readonly Route[] = [
   route({
@@ -86,26 +86,6 @@ export const FLEET_ROUTES: readonly Route[] = [
     response: FleetSeries,
     handle: async ({ context, params, query: { range = '1h', agent } }) =>
       readFleetSeries(await context.deployments.forFleet(params.fleet), params.fleet, range, agent),
-  }),
-  route({
-    id: 'listShards',
-    method: 'GET',
-    path: '/shards',
-    summary: 'List the shards',
-    role: 'viewer',
-    live: 5000,
-    query: Type.Object(PAGE),
-    response: ShardList,
-    async handle({ context, query }) {
-      const { shards, unreadable } = await (await import('../../../../features/shards/inspect.ts')).readShards(context.home);
-      // A shard's ledger name is unique, so it serves as the sort key.
-      const page = paginate(shards, query, ({ ledger }) => [ledger]);
-      const items = page.items.map((shard) => {
-        const { name, fleet: group, state, role, capabilities, activeTasks, load, completed, failed, averageLatencyMs } = shard;
-        return { name, group, state, role, capabilities, activeTasks, load, completed, failed, averageLatencyMs };
-      });
-      return { items, next: page.next, notes: unreadable.map(({ detail }) => detail) };
-    },
   }),
 ];
 

@@ -1,16 +1,10 @@
-/**
- * The Fleets section of the console: the list of fleets, flows and shards, and the routes to the pages of one fleet and one
- * message.
- */
-import { type Area, type Column, Empty, endpoint, link, PageHeader, Panel, path, Table, usePaged, type View } from '../../ui.ts';
+/** The Fleets section of the console: the list of fleets and flows, and the routes to the pages of one fleet and one message. */
+import { type Area, type Column, Empty, endpoint, link, PageHeader, path, Table, usePaged, type View } from '../../ui.ts';
 import { FleetView } from './fleets-fleet.tsx';
-import { badge, count, duration, fleetBadge, type FleetRow, notices } from './fleets-parts.tsx';
+import { count, fleetBadge, type FleetRow, notices } from './fleets-parts.tsx';
 import { MessageView } from './fleets-timeline.tsx';
 import { useFleetSpending } from '../spending-summary.tsx';
 import './fleets.css';
-
-const SHARDS = endpoint('/shards');
-type Shard = NonNullable<typeof SHARDS.response>['items'][number];
 
 export const FLEETS: Area = {
   views: { '/fleets': FleetList, '/fleets/:fleet': FleetView, '/fleets/:fleet/messages/:id': MessageView },
@@ -29,25 +23,12 @@ const FLEET_COLUMNS: readonly Column<FleetRow>[] = [
   { title: 'Failed', kind: 'number', cell: (one) => counter(one, 'failed', one.failed) },
 ];
 
-const SHARD_COLUMNS: readonly Column<Shard>[] = [
-  { title: 'Shard', cell: ({ name }) => <span class="fleets-name">{name}</span> },
-  { title: 'State', cell: ({ state }) => badge(state) },
-  { title: 'Group', kind: 'optional', cell: ({ group, role }) => (role === null ? group : `${group}, role ${role}`) },
-  { title: 'Capabilities', kind: 'wide', cell: ({ capabilities }) => capabilities.join(', ') },
-  { title: 'Load', kind: 'number', cell: ({ load }) => (load === null ? '–' : `${Math.round(load * 100)}%`) },
-  { title: 'Tasks', kind: 'number', cell: ({ activeTasks }) => count(activeTasks) },
-  { title: 'Completed', kind: 'number', cell: ({ completed }) => count(completed) },
-  { title: 'Failed', kind: 'number', cell: ({ failed }) => count(failed) },
-  { title: 'Latency', kind: 'number', cell: ({ averageLatencyMs }) => duration(averageLatencyMs) },
-];
-
 function counter({ name }: FleetRow, state: string, value: number): View {
   return <a href={link(path`/fleets/${name}`, { tab: 'messages', state })}>{count(value)}</a>;
 }
 
 function FleetList(): View {
   const fleets = usePaged(endpoint('/fleets'), { pace: 'live' });
-  const shards = usePaged(SHARDS, { pace: 'live', param: 'shards' });
   const spent = useFleetSpending();
   const cost: Column<FleetRow> = {
     title: 'Cost, 30 days',
@@ -63,7 +44,6 @@ function FleetList(): View {
         </a>
       </PageHeader>
       {notices(fleets.data?.notes)}
-      {notices(shards.data?.notes)}
       <Table
         label="Fleets and flows"
         paged={fleets}
@@ -71,9 +51,6 @@ function FleetList(): View {
         empty={empty}
         href={({ name }: FleetRow) => link(path`/fleets/${name}`)}
       />
-      <Panel title="Shards">
-        <Table label="Shards" paged={shards} columns={SHARD_COLUMNS} empty={<Empty title="No shards" />} />
-      </Panel>
     </>
   );
 }

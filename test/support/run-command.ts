@@ -1,7 +1,7 @@
 /** Runs a command on a state directory, in this process. */
 import { dirname } from 'node:path';
-import { main } from '../../../src/surfaces/cli/main.ts';
-import { processSurface } from '../../../src/surfaces/cli/process.ts';
+import { main } from '../../src/surfaces/cli/main.ts';
+import { processSurface } from '../../src/surfaces/cli/process.ts';
 
 export function runCommand(home: string, ...args: string[]) {
   let output = '';
