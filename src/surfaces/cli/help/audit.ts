@@ -66,7 +66,7 @@ export const AUDIT: Commands = {
     summary: "Export one message's history for an auditor, or check such a proof",
     description: [
       "Prints a JSON document with the inputs, step results, outputs, approvals and spending of a message and of all that its input caused, with the hashes that connect them to a signed checkpoint. It has no other message's data. Name the message by its id or idempotency key.",
-      "With the id of an action or gather, it exports the members' signed replies. With the ledger of a shard, `host/FLEET/NAME`, it exports what that shard sent.",
+      "With the id of an action or gather, it exports the members' signed replies. If a shard has a ledger of its own, `host/FLEET/NAME`, that name exports what it sent.",
       '`--check` needs only that file, and exits with 1 if it was changed.',
     ],
     flags: {

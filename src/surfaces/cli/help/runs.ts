@@ -125,9 +125,9 @@ export const RUNNING: Commands = {
   status: {
     usage: '[run | fleet | host/REALM/NAME | mesh | sector/NAME | cluster/NAME | agent/NAME]',
     argumentsMax: 1,
-    summary: 'Show runs, fleets, shards and memories, and what needs attention',
+    summary: 'Show runs, fleets and memories, and what needs attention',
     description: [
-      'Without an argument, shows the tasks of all runs that need you, the newest run, and every fleet, flow, shard and memory of the state directory, running or stopped, with the halts, waiting approvals, dead letters and exhausted budgets. For a run it shows the tasks, processes, memory, disk use and cost. It ends with what runs and fleets have spent today and in the last 7 days.',
+      'Without an argument, shows the tasks of all runs that need you, the newest run, and every fleet, flow and memory of the state directory, running or stopped, with the halts, waiting approvals, dead letters and exhausted budgets. For a run it shows the tasks, processes, memory, disk use and cost. It ends with what runs and fleets have spent today and in the last 7 days.',
       'In the home of a cluster node, or with `--store`, shows the nodes, partitions, queues, halts and budgets of the cluster.',
       'With `mesh`, or a sector, cluster or agent of it, lists those members of the running fleet.',
     ],

@@ -84,13 +84,6 @@ describe('the state directory of killed standalone shards', { timeout: 180_000 }
     await expectVerified(place);
   });
 
-  it.skipIf(!hasPostgres)('with PostgreSQL, gives them to a cluster too', async () => {
-    const server = await PostgresServer.shared();
-    onTestFinished(() => server.stop());
-    const place = storedShards();
-    await expectMigrated(place, await openOps(place, { store: await server.createDatabase(), node: 'a', partitions: 2 }));
-  });
-
   it('repeats nothing after a crash between storing the data and marking it', async () => {
     const place = storedShards();
     const before = storedShards();
@@ -262,6 +255,15 @@ describe('the state directory of killed standalone shards', { timeout: 180_000 }
     await expectVerified(place);
   });
 
+  it('is shown by skein status without an alarm, and pruned', async () => {
+    const place = storedShards();
+    await (await openOps(place)).app.close();
+    const { attention } = await cli(place, 'status');
+    expect(attention.filter(({ kind }) => kind !== 'dead-letters' && kind !== 'stopped')).toEqual([]);
+    expect(await cli(place, 'prune', '--older-than', '0s')).toMatchObject({ code: 0 });
+    await expectVerified(place);
+  });
+
   it("runs the changelog's program", async () => {
     const project = scratchProject();
     storedShards(join(project.directory, '.skein'));
@@ -272,3 +274,14 @@ describe('the state directory of killed standalone shards', { timeout: 180_000 }
     expect(stderr).toContain('it took 4 open requests');
   });
 });
+
+it.skipIf(!hasPostgres)(
+  'with PostgreSQL, a cluster takes the data of standalone shards too',
+  async () => {
+    const server = await PostgresServer.shared();
+    onTestFinished(() => server.stop());
+    const place = storedShards();
+    await expectMigrated(place, await openOps(place, { store: await server.createDatabase(), node: 'a', partitions: 2 }));
+  },
+  180_000,
+);
