@@ -512,7 +512,6 @@ const OWNERS: readonly { readonly mechanism: string; readonly owner: readonly st
   },
   { mechanism: 'line framer', owner: ['runtime/embedded'], declared: /lineFramer|lineBuffer|lineDecoder/i },
   { mechanism: 'ring buffer', owner: ['core/structures'], declared: /ringBuffer|disruptor/i },
-  { mechanism: 'timing wheel', owner: ['core/structures'], declared: /timingWheel/i },
   { mechanism: 'DAG ranks', owner: ['core/structures'], declared: /upwardRank/i },
   { mechanism: 'bounded priority queue', owner: ['core/kernel'], declared: /^Lanes$|priorityLanes/i },
   { mechanism: 'canonical JSON', owner: ['core/kernel'], declared: /canonicalJson|stableStringify|sortedStringify/i },

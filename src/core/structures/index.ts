@@ -29,11 +29,9 @@ export { Fence } from './fence.ts';
 export { LargeMap } from './large-map.ts';
 export { GcraTable, type RateLimit } from './gcra.ts';
 export { SlidingCounts } from './sliding-counts.ts';
-export { CapabilityMatcher, type Need, type NoMatch } from './capability-matcher.ts';
-export { type Health, HEALTH_STATES, type HealthCounts, HealthRollup } from './health-rollup.ts';
+export { CapabilityMatcher, type Need } from './capability-matcher.ts';
 export { QuantileSketch } from './quantile.ts';
 export { RIBLT_CELL_BYTES, RibltSketch } from './riblt.ts';
-export { TimingWheel } from './timing-wheel.ts';
 export { compareStamps, HybridClock, type HybridStamp } from './hybrid-clock.ts';
 export { INVISIBLE, spellOut } from './invisible-text.ts';
 export {
