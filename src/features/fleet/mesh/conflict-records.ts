@@ -1,15 +1,28 @@
 /** Records what becomes of conflicts in the ledger, the incidents and the metrics, and takes an operator's resolution. */
 import { randomUUID } from 'node:crypto';
 import { sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
-import type { MemberConflict } from '../../mesh/core/index.ts';
-import type { MeshNode } from './node.ts';
+import type { Telemetry } from '../../../core/ports/index.ts';
+import type { ActRequest, MemberConflict, MeshHealth } from '../../mesh/core/index.ts';
+import type { MeshAccounts } from './accounts.ts';
+import type { Sector } from './sector.ts';
+import type { ActResult } from './types.ts';
+
+/** The parts of `MeshNode` that the handling of conflicts uses. */
+export interface ConflictNode extends Pick<Sector, 'clock' | 'guard' | 'keys' | 'warn'> {
+  readonly spending: MeshAccounts;
+  readonly telemetry: Telemetry;
+  act(request: ActRequest, local: boolean): Promise<ActResult>;
+  status(summaries: boolean): Promise<MeshHealth>;
+  change(how: 'heal', names: readonly string[]): Promise<string[]>;
+  updateConflicts(conflicts: readonly MemberConflict[], isResolved: boolean): void;
+}
 
 /**
  * Records one event for conflicts of the same operation and type. `by` is the strategy or the member that resolved them. Rejects if
  * the ledger is unavailable.
  */
 export async function recordConflicts(
-  { spending, telemetry }: MeshNode,
+  { spending, telemetry }: ConflictNode,
   kind: 'contradicted' | 'escalated' | 'resolved',
   conflicts: readonly MemberConflict[],
   by?: string,
@@ -24,7 +37,7 @@ export async function recordConflicts(
 }
 
 /** Implements `FleetMesh.resolve`. */
-export async function resolveByHand(node: MeshNode, member: string, note: string): Promise<void> {
+export async function resolveByHand(node: ConflictNode, member: string, note: string): Promise<void> {
   const conflict = (await node.status(false)).conflicts.find((one) => one.member === member);
   if (conflict === undefined) {
     const next = 'see skein mesh conflicts --open, or release an absent member with skein heal';

@@ -14,10 +14,9 @@ import { deriveMessageId } from '../engine/client/send-options.ts';
 import { Escalation, type EscalatedConflict, type ReportedConflict, Resolve } from '../engine/definition/conflict-contracts.ts';
 import { operationCaller } from '../names.ts';
 import type { FleetDefinition } from '../types.ts';
-import { recordConflicts } from './conflict-records.ts';
+import { type ConflictNode, recordConflicts } from './conflict-records.ts';
 import type { HandlerOperation } from './handler-methods.ts';
 import { AGENT_LABEL } from './members/member-info.ts';
-import type { MeshNode } from './node.ts';
 import { RESOLUTION_PREFIX } from './stored-reasons.ts';
 
 const BATCH_MS = 50;
@@ -45,7 +44,7 @@ interface Attempts {
 }
 
 export class Conflicts {
-  readonly #node: MeshNode;
+  readonly #node: ConflictNode;
   readonly #coordinator: Coordinator;
   readonly #options: ConflictOptions;
   /** The people and agents that offer `Escalation`. */
@@ -57,7 +56,7 @@ export class Conflicts {
   #isChecking = false;
   #isStopped = false;
 
-  constructor(node: MeshNode, coordinator: Coordinator, options: ConflictOptions) {
+  constructor(node: ConflictNode, coordinator: Coordinator, options: ConflictOptions) {
     this.#node = node;
     this.#coordinator = coordinator;
     this.#options = options;

@@ -3,18 +3,17 @@ import { canonicalJson, errorMessage, type Json, sha256Hex } from '../../../core
 import type { GatherRequest } from '../../../platform/gather-types.ts';
 import type { MemberConflict } from '../../mesh/core/index.ts';
 import { Suspicions } from '../../mesh/gather/dissent.ts';
-import { recordConflicts } from './conflict-records.ts';
-import type { MeshNode } from './node.ts';
+import { type ConflictNode, recordConflicts } from './conflict-records.ts';
 
 const CRITICAL_PRIORITY = 4;
 
 export class Contradictions {
   readonly #suspicions = new Suspicions();
-  readonly #node: MeshNode;
+  readonly #node: ConflictNode;
   readonly #sector: string;
   readonly #isolate: (conflict: MemberConflict) => void;
 
-  constructor(node: MeshNode, sector: string, isolate: (conflict: MemberConflict) => void) {
+  constructor(node: ConflictNode, sector: string, isolate: (conflict: MemberConflict) => void) {
     this.#node = node;
     this.#sector = sector;
     this.#isolate = isolate;
@@ -35,14 +34,14 @@ export class Contradictions {
   }
 
   #quarantine(member: string, action: string, gathers: readonly string[]): void {
-    const { clock, spending, warn } = this.#node;
+    const { clock, spending } = this.#node;
     const detail = `it alone contradicted its peers on ${gathers.length} questions of ${action} in a row, in the gathers ${gathers.join(', ')}`;
     const cause = { type: 'DATA_CONTRADICTION', detail, action, operation: gathers.at(-1)!, heldBy: 'peers' } as const;
     const conflict = { member, sector: this.#sector, ...cause, at: clock(), priority: CRITICAL_PRIORITY };
     this.#isolate(conflict);
     spending.track(
       recordConflicts(this.#node, 'contradicted', [conflict]).catch((error: unknown) =>
-        warn(`the quarantine of ${member} is not in the ledger: ${errorMessage(error)}`),
+        this.#node.warn(`the quarantine of ${member} is not in the ledger: ${errorMessage(error)}`),
       ),
     );
   }
