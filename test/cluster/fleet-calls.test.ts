@@ -1,6 +1,7 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { agent, connectFleet, defineContract, fleet, Type } from '../../src/entry/index.ts';
 import { shard } from '../../src/entry/shards.ts';
+import { FleetCalls } from '../../src/features/fleet/partition/fleet-calls.ts';
 import { newHome, opened } from '../features/fleet/running-fleets.ts';
 import { until } from '../support/poll.ts';
 import { hasCluster, useCluster } from './cluster.ts';
@@ -42,6 +43,29 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a call between fleets', 
     expect(await app.result(id)).toBe('b-cheap');
     expect(started.map(({ job }) => job)).toEqual(['quick', 'slow', 'meanwhile']);
     expect(new Set(started.map(({ source }) => source))).toEqual(new Set(['agent:monitor/watch']));
+  });
+
+  it('goes to the first fleet by name if it was made beside an earlier node, also once that node has left', async () => {
+    const cluster = await servers.create({ partitions: 2, leaseMs: 60_000 });
+    const { started, crew } = crews();
+    const dear = await cluster.open(crew('a-dear', 5));
+    await cluster.open(crew('b-cheap', 1));
+    const monitor = fleet({ name: 'monitor', agents: [watch] });
+    const { until: bind } = FleetCalls.prototype;
+    const spy = vi.spyOn(FleetCalls.prototype, 'until').mockImplementation(function (signal) {
+      return { ...bind.call(this, signal), holdsBids: () => false };
+    });
+    const first = await cluster.open(monitor);
+    const { id } = await first.send(Alert, 'slow');
+    await until(() => started.length === 1);
+    await first.close();
+    spy.mockRestore();
+
+    const second = await cluster.open(monitor);
+    expect(await second.call(Alert, 'quick')).toBe('b-cheap');
+    await dear.signal(started[0].id, 'go', true);
+    expect(await second.result(id)).toBe('a-dear');
+    expect(started).toHaveLength(2);
   });
 
   it('reaches a cluster from an embedded fleet through a gateway agent, once, and passes on a cancellation', async () => {

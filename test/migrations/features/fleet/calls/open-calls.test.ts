@@ -51,6 +51,20 @@ it.for([
   expect(await runCli(['verify', '--all', '--home', home])).toMatchObject({ code: 0 });
 });
 
+it('a call that failed in 0.7.0 because its callee was upgraded first runs once when its dead letter is retried', async () => {
+  const { home, runs, orders, quotes, desk, pricing } = restore('only-callee', 60_000);
+  await opened(pricing('bargain'), { home });
+  const callee = await opened(pricing(), { home });
+  await callee.signal(quotes.waiting.id, 'go', true);
+  const app = await opened(desk, { home });
+  await expect(app.result(orders.waiting.id)).rejects.toThrow('no shard completed');
+  const letter = (await app.deadLetters()).find(({ correlation }) => correlation === orders.waiting.id);
+  await app.retry(letter.key);
+  await app.settled();
+  expect(await app.result(orders.waiting.id)).toBe('waiting by pricing');
+  expect(runs.map(({ item }) => item)).not.toContain('waiting');
+});
+
 it('a cancellation reaches the callee of an open call of 0.7.0', async () => {
   const { home, orders, quotes, desk, pricing } = restore('caller', 60_000);
   const app = await opened(desk, { home });

@@ -1,8 +1,9 @@
 /**
  * Records two fleets of 0.7.0, the last release whose embedded fleets called each other through shards. Both are killed with a
- * call in each state. In one fixture the caller dies first. In the other it has seen the callee's lease expire.
+ * call in each state. In one fixture the caller dies first. In the second it has seen the callee's lease expire. In the third it
+ * has run until its calls became dead letters, as it does if the callee is upgraded first.
  *
- * Usage: record.ts ENTRY_POINT SKEIN_COMMAND
+ * Usage: record.ts ENTRY_POINT SKEIN_COMMAND [FIXTURE]
  */
 import { execFileSync, fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -53,6 +54,7 @@ async function record(firstKilled) {
 
   // The caller's shard stores these outcomes, but a halt keeps its fleet from taking them, and from sending `unsent`.
   const skein = (...args) => execFileSync(command, [...args, '--home', home]);
+  const resume = () => skein('resume', 'halt/1', '--yes');
   skein('halt', 'agent/skein-call', '--reason', 'to record');
   await sleep(1500);
   desk.send({ item: 'unsent' });
@@ -64,16 +66,21 @@ async function record(firstKilled) {
     pricing.send({ signal: facts.quotes.unanswered.id });
     await sleep(2000);
     await kill(pricing);
+  } else if (firstKilled === 'only-callee') {
+    await kill(pricing);
+    resume();
+    await sleep(90_000);
+    await kill(desk);
   } else {
     await kill(pricing);
     await sleep(6000);
     await kill(desk);
   }
-  skein('resume', 'halt/1', '--yes');
+  if (firstKilled !== 'only-callee') resume();
 
   writeFixture(new URL(`0.7.0-${firstKilled}-killed.json.br`, import.meta.url), home, { ...facts, at: Date.now() });
   rmSync(home, { recursive: true });
 }
 
-if (role === undefined) for (const firstKilled of ['caller', 'callee']) await record(firstKilled);
-else await serve();
+if (childHome !== undefined) await serve();
+else for (const name of role === undefined ? ['caller', 'callee', 'only-callee'] : [role]) await record(name);
