@@ -121,6 +121,7 @@ export {
   withStoppedFleet,
 } from './users/stopped.ts';
 export { type OpenQuestion, readQuestions } from './inspect/questions.ts';
+export { readHealthGraph } from './inspect/health.ts';
 export { type AgentState, listStates, readInstances } from './inspect/states.ts';
 export { answerSentence, type MeshConversation } from './mesh/sentences.ts';
 export { countPlainValues } from './cluster/security/encrypt-stored.ts';

@@ -42,8 +42,9 @@ export function scaleShard(
   }
   const command = shard!.command ?? instances?.command;
   if (command === undefined) throw refuse('its fleet has not been started with this version of Skein', 'skein up');
-  if (!['running', 'degraded', 'over budget', 'retiring', 'retired'].includes(state))
+  if (!['running', 'degraded', 'over budget', 'retiring', 'retired'].includes(state)) {
     throw refuse(`it is ${state}`, 'skein status');
+  }
   if (isWhole && action === 'spawn' && !isRetired) {
     throw refuse('it is in service, and has no "instances" option', 'add instances: { max: 4 } to it');
   }
@@ -60,7 +61,7 @@ export function scaleShard(
   const report = async (connection: FleetConnection, json: boolean): Promise<ExitCode> => {
     const outcome = await decide(connection);
     if ('refusal' in outcome) throw refuse(outcome.refusal);
-    if (isWhole && !('retired' in outcome)) throw refuse('a node with an earlier version of Skein changed one instance instead');
+    if (isWhole && !('retired' in outcome)) throw refuse('its node changed only one instance');
     emit(surface, json, { schema: 'skein.shards-scaled.v1', fleet, shard: name, action, ...outcome }, () => [
       clean(formatOutcome(action, `${fleet}/${name}`, outcome)),
     ]);
