@@ -81,7 +81,7 @@ export const SLOW: readonly string[] = [
   'test/operations/ledger/{logs,postmortem,verify-since}.test.ts',
   'test/features/memory/consensus/{group,simulation}.test.ts',
   'test/features/memory/{aged,configurations,for-user,forget,forget-runs,separation,instances,model,places,processes,recall-store,runs,scale,secrecy,semantic,sync,uncommitted-learns,vectors,verify}.test.ts',
-  'test/features/fleet/mesh/{absent,act,cascade,conflicts,contradictions,duplicates,enrolment,failed-writes,functions,handlers,join,keys,model-sentences,person,remote,reports,verbs}.test.ts',
+  'test/features/fleet/mesh/{absent,act,cascade,conflicts,contradictions,duplicates,enrolment,failed-writes,functions,handlers,join,keys,model-sentences,person,remote,reports,routing,verbs}.test.ts',
   'test/features/forges/{github,github-base,github-tokens,gitlab,gitlab-watch,linear}.test.ts',
   'test/features/models/run.test.ts',
   'test/features/run/model-agent/servers.test.ts',

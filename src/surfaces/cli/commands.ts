@@ -41,6 +41,8 @@ export const REMOVED: ReadonlyMap<string, string> = new Map([
   ['mesh jobs', 'repeat skein delegate with its --key; skein mesh incidents lists the jobs that a standalone mesh left open'],
   ['mesh answer', 'answer in the inbox of skein console'],
   ['mesh cancel', 'interrupt skein delegate, which cancels its task'],
+  ['mesh --consents', 'offer the contract with an agent that always approves'],
+  ['mesh --capability', 'give the person offers; their name and the names of those contracts are their capabilities'],
   ['mesh backup', 'use skein backup'],
   ['mesh restore', 'read the file with skein mesh conflicts FILE and skein mesh incidents FILE'],
   ['simulate mesh', "use skein simulate FLEET_FILE, which also simulates a fleet's mesh"],

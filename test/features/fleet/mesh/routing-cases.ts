@@ -178,12 +178,13 @@ export function routingCases(createSite) {
     expect(sampled).toBeGreaterThan(36); // about 53, and 20 without probation
 
     await Promise.all(second.map((member) => member.leave()));
+    advance(-6); // a node starts only if its clock agrees with the database's
     const after = await restart();
     await joined(after.far, { members: ['old'], ...declaration });
     await enrol(after.far, 'old-device');
     await enrol(after.far, 'new-device');
     expect(await onProbation(after.near)).toEqual(['new-device']);
-    advance(6);
+    advance(12);
     expect(await onProbation(after.near)).toEqual([]);
   });
 
