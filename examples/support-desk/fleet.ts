@@ -14,7 +14,7 @@ const triage = agent('triage', { inputs: [Ticket], outputs: [Refund] }, async ({
   ctx.emit(Refund, { id, amount });
 });
 
-// Also a shard: other fleets in the state directory can call it. A repeated complaint gets a full refund.
+// Other fleets in the state directory can call it too. A repeated complaint gets a full refund.
 const quote = agent('quote', { offers: [Quote] }, ({ reports }) => (reports > 0 ? 79.9 : 19.99));
 
 const pay = agent('pay', { inputs: [Refund], outputs: [Paid] }, async ({ id, amount }, ctx) => {

@@ -35,7 +35,7 @@ export async function replayFleet(definition: FleetDefinition, how: ReplayOption
   const home = stateDirectory(`fleet ${name}`, how.home);
   const { agent: only, ...replayOptions } = how;
   return await withStoredMemory(home, name, (memory) => {
-    const { options, internals } = definition.compose({ memory, remote: NO_SHARDS });
+    const { options, internals } = definition.compose({ memory, remote: NO_FLEETS });
     const { systemOutputs = [] } = internals;
     const agents = options.agents.filter(({ plan }) => !isSystemAgent(plan.name) && plan.name === (only ?? plan.name));
     if (agents.length === 0) throw new InvalidOptionError(`fleet ${name}: replay: there is no agent ${only}`);
@@ -106,7 +106,7 @@ export async function checkFleet(
   });
   const { options, internals } = definition.compose({
     memory: { ...NO_MEMORY, of: (address) => emptyMemoryFor(basename(address)) },
-    remote: NO_SHARDS,
+    remote: NO_FLEETS,
   });
   const { systemOutputs = [] } = internals;
   const agents = options.agents.filter(({ plan }) => !isSystemAgent(plan.name));
@@ -129,8 +129,8 @@ export async function checkFleet(
   return checked;
 }
 
-const unavailable = (): Promise<never> => Promise.reject(new Error('a replay calls no shard and changes no memory'));
-const NO_SHARDS = { call: unavailable };
+const unavailable = (): Promise<never> => Promise.reject(new Error('a replay calls no other fleet and changes no memory'));
+const NO_FLEETS = { call: unavailable };
 const NO_MEMORY: RecallStore = {
   search: unavailable,
   userRecords: unavailable,

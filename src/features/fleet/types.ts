@@ -92,7 +92,7 @@ export interface FleetDefinition<C extends Contract = Contract> {
   readonly agents: readonly Agent[];
   /** The contracts that start work from outside, except those in `offers`. */
   readonly inputs: readonly C[];
-  /** The contracts that its agents answer, for this fleet's callers and for other shards of the state directory. */
+  /** The contracts that its agents answer, for this fleet's callers and for other fleets. */
   readonly offers: readonly C[];
   /** The contracts that it publishes to subscribers. */
   readonly outputs: readonly Contract[];

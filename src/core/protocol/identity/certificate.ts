@@ -127,7 +127,7 @@ export function checkDelegation(
 
 /**
  * Whether the agent must sign a message itself, even if its host has a certificate. There are two cases:
- * - The contract has `signing: 'each'`, as for halts, resumes, policies, membership and negotiation between shards.
+ * - The contract has `signing: 'each'`, as for halts, resumes, policies and membership.
  * - The message is an intent that requires the policy gate's approval (`gated`).
  */
 export function needsOwnSignature(contract: Pick<Contract, 'kind' | 'risk' | 'signing'>): boolean {

@@ -1,7 +1,7 @@
 /** What a fleet's handlers need from its memory. */
 import type { memory } from '../../../core/contracts/index.ts';
 
-/** On whose behalf a fleet uses its memory or another shard. */
+/** On whose behalf a fleet uses its memory or another fleet. */
 export interface Caller {
   /** `agent:<fleet>/<agent>` */
   readonly agent: string;

@@ -84,7 +84,7 @@ async function runPhases(holders: Holders, erasure: ErasureNote, options: EraseO
   const recentBlobs = open.length > 0 ? [] : await requests.all(nodes, collect);
   const stoppedAt = Date.now();
   const { subject, gaps } = await addTraces(requests, partitions, stopped);
-  // The called fleets come first, because they may still answer this fleet's shard.
+  // The called fleets come first, because they may still answer this fleet.
   const others = await eraseInCalledFleets(holders, subject, by, via ?? []);
   const { reader, sender, database } = subject.traces;
   // The memory must know what the history shows before that history is erased.

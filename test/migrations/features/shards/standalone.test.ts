@@ -1,5 +1,5 @@
 /** The data of standalone shards, and of the shards of embedded fleets, as 0.7.0 stored it with `record.ts`. */
-import { cpSync, mkdirSync, rmSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import * as skein from '../../../../src/entry/index.ts';
@@ -255,11 +255,16 @@ describe('the state directory of killed standalone shards', { timeout: 180_000 }
     await expectVerified(place);
   });
 
-  it('is shown by skein status without an alarm, and pruned', async () => {
+  it('no longer asks for their restart, loses their expired files, and can be pruned', async () => {
     const place = storedShards();
+    const interrupted = async () => (await cli(place, 'status')).attention.filter(({ kind }) => kind === 'interrupted');
+    const orphan = join(place.home, 'shard-payloads', `1-${'a'.repeat(8)}-${'b'.repeat(64)}.json`);
+    writeFileSync(orphan, '"expired"');
+    expect(await interrupted()).toContainEqual(expect.objectContaining({ subject: 'host/fleet/planner' }));
+
     await (await openOps(place)).app.close();
-    const { attention } = await cli(place, 'status');
-    expect(attention.filter(({ kind }) => kind !== 'dead-letters' && kind !== 'stopped')).toEqual([]);
+    expect((await interrupted()).map(({ subject }) => subject)).toEqual(['host/flow/desk', 'host/flow/stock']);
+    expect(existsSync(orphan)).toBe(false);
     expect(await cli(place, 'prune', '--older-than', '0s')).toMatchObject({ code: 0 });
     await expectVerified(place);
   });

@@ -3,9 +3,10 @@
  * the migration has done with them. One that no fleet can take becomes a dead letter of the shard's own store.
  */
 import { DEAD_MARK_TABLE, DEAD_TABLE, type DeadLetter, HOST_ACTOR } from '../../../../core/contracts/host.ts';
-import { sha256Hex, utf8 } from '../../../../core/kernel/index.ts';
+import { equalJson, type Json, sha256Hex, utf8 } from '../../../../core/kernel/index.ts';
+import type { RecordWrite } from '../../../../core/ports/index.ts';
 import type { ClosedStore } from '../../../../runtime/embedded/store/pruning/prune-closed.ts';
-import { readStore } from '../../../../runtime/embedded/store/reading.ts';
+import { queryStore, readStore } from '../../../../runtime/embedded/store/reading.ts';
 import { recordWrite, SHARD_ACTOR, type ShardRequest, type ShardStore, tableOf } from './shard-stores.ts';
 
 export interface OpenRequest {
@@ -52,8 +53,12 @@ export function markMoved({ commit }: ClosedStore, request: OpenRequest, fleet: 
   );
 }
 
-export function storeLetter({ commit }: ClosedStore, request: OpenRequest, detail: string): Promise<void> {
+export async function storeLetter({ commit }: ClosedStore, request: OpenRequest, detail: string): Promise<void> {
   const { id, store, record } = request;
+  // Another fleet may have dealt with it since it was read.
+  const [current] = queryStore(store.path, [{ room: SHARD_ACTOR, table: 'need', keys: [id] }])[0]!;
+  if (current === undefined || !equalJson(JSON.parse(current.value) as Json, record as unknown as Json)) return;
+
   const source = `host:${store.group}/${store.host}`;
   const type = record.asked.need_type;
   const bytes = JSON.stringify({ id, type, source, time: record.at, correlation: id, data: record.asked });
@@ -79,11 +84,7 @@ export function storeLetter({ commit }: ClosedStore, request: OpenRequest, detai
   );
 }
 
-function endRequest(
-  { id, record }: OpenRequest,
-  detail: string,
-  migrated: NonNullable<ShardRequest['migrated']>,
-): ReturnType<typeof recordWrite> {
+function endRequest({ id, record }: OpenRequest, detail: string, migrated: NonNullable<ShardRequest['migrated']>): RecordWrite {
   return recordWrite(SHARD_ACTOR, 'need', id, { ...record, holder: null, end: { status: 'failed', detail }, migrated });
 }
 

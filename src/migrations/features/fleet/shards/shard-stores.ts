@@ -7,6 +7,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Json, sha256Hex, StorageError } from '../../../../core/kernel/index.ts';
 import type { RecordWrite, StoredWrite } from '../../../../core/ports/index.ts';
+import { listHosts, type StoredHost } from '../../../../platform/stored-hosts.ts';
 import { namesIn } from '../../../../runtime/embedded/paths.ts';
 import { witnessPath } from '../../../../runtime/embedded/places.ts';
 import { type ClosedStore, withClosedStore } from '../../../../runtime/embedded/store/pruning/prune-closed.ts';
@@ -27,8 +28,9 @@ export interface ShardStore {
   readonly name: string;
   readonly ledger: string;
   readonly capabilities: readonly string[];
-  /** The process that has the store open, or null. */
+  /** The other process that has the store open, or null. */
   readonly pid: number | null;
+  readonly wasKilled: boolean;
   /** The records of the shard's actor. */
   readonly records: readonly StoredWrite[];
 }
@@ -45,21 +47,22 @@ export interface ShardRequest {
   readonly migrated?: { readonly fleet: string | null; readonly user?: string };
 }
 
-type Description = Partial<Pick<ShardStore, 'name' | 'capabilities'>> & { readonly origin?: string };
+type Description = Partial<Pick<ShardStore, 'name' | 'capabilities'>>;
 
 /** `except` lists host ids that are no shards. `onError` is told of a store that cannot be read. */
 export function readShardStores(home: string, onError: (error: unknown) => void, except: readonly string[] = []): ShardStore[] {
   const tables = ['shard', 'need', 'duty', 'entity', 'ended', 'migrated'].map((table) => [SHARD_ACTOR, table] as const);
+  let hosts: readonly StoredHost[] | undefined;
   return namesIn(join(home, 'hosts')).flatMap((id) => {
     const path = join(home, 'hosts', id, 'store.db');
     if (except.includes(id) || !existsSync(path)) return [];
     try {
       const { realm: group, host, owner: pid, records } = readStore(path, tables);
       if (records.length === 0) return [];
-      const { name, capabilities = [], origin } = tableOf<Description>({ records }, 'shard').get('self') ?? {};
-      const suffix = origin === undefined ? '' : `-${origin.slice(-12)}`;
-      const ledger = name === undefined ? `host/${host}` : `host/${group}/${name}${suffix}`;
-      return [{ path, group, host, name: name ?? host, ledger, capabilities, pid, records }];
+      const { name = host, capabilities = [] } = tableOf<Description>({ records }, 'shard').get('self') ?? {};
+      hosts ??= listHosts(home).hosts;
+      const { label: ledger, wasKilled } = hosts.find((one) => one.id === id)!;
+      return [{ path, group, host, name, ledger, capabilities, pid: pid === process.pid ? null : pid, wasKilled, records }];
     } catch (error) {
       if (!(error instanceof EmptyStoreError)) onError(error);
       return [];

@@ -17,6 +17,7 @@ import type { FleetDefinition, ShardProbe } from '../../../../features/fleet/typ
 import { hostId } from '../../../../platform/host-address.ts';
 import { userOfCaller } from '../calls/shard-callers.ts';
 import { MIGRATED_ATTRIBUTE } from '../engine/core/migrated-inputs.ts';
+import { settleShardStores } from './leftovers.ts';
 import { findOpenRequests, markMoved, type OpenRequest, storeLetter } from './open-requests.ts';
 import { type MergedEntity, mergeEntities } from './replicated-entities.ts';
 import {
@@ -33,6 +34,8 @@ import {
 
 /** In a cluster, a send waits for a node of its partition. The fleet then opens, and the migration continues. */
 const OPENING_MS_MAX = 30_000;
+const BUSY_POLLS = 15;
+const POLL_MS = 200;
 const NOTE_CHARS_MAX = 256;
 const IDS_SHOWN = 3;
 
@@ -73,12 +76,13 @@ export async function migrateStandaloneShards(fleet: OpeningFleet): Promise<void
 
 async function migrate(fleet: OpeningFleet): Promise<void> {
   const { definition, home, warn } = fleet;
-  const unreadable: unknown[] = [];
-  const own = [hostId('flow', partitionHost(definition.name, 0)), hostId(DEFAULT_GROUP, shardName(definition.name))];
-  if (readShardStores(home, () => {}, own).length === 0) return;
-  const stores = readShardStores(home, (error) => unreadable.push(error));
-  // The store may have the latest update of an entity.
-  if (unreadable.length > 0) throw unreadable[0];
+  let stores = readStores(fleet);
+  if (stores.length === 0) return;
+  // Another fleet that starts now may have a store open for a moment.
+  for (let polls = 0; polls < BUSY_POLLS && stores.some(({ pid }) => pid !== null); polls++) {
+    await sleep(POLL_MS);
+    stores = readStores(fleet);
+  }
 
   const { embeddedOutlines } = await import('../../../../features/fleet/users/stopped.ts');
   const offered = new Map(embeddedOutlines(home).map(({ name, agents }) => [name, agents.flatMap(({ offers }) => offers ?? [])]));
@@ -101,6 +105,15 @@ async function migrate(fleet: OpeningFleet): Promise<void> {
       );
     }
   }
+  await settleShardStores(home, stores);
+}
+
+/** Throws if a store that cannot be read may be a shard's, because it may have the latest update of an entity. */
+function readStores({ home, definition }: OpeningFleet): ShardStore[] {
+  const errors: unknown[] = [];
+  const stores = readShardStores(home, (error) => errors.push(error), [hostId('flow', partitionHost(definition.name, 0))]);
+  if (stores.length > 0 && errors.length > 0) throw errors[0];
+  return stores;
 }
 
 function readGroup(name: string, stores: readonly ShardStore[], fleets: readonly string[]): Group {
@@ -161,9 +174,8 @@ async function moveEntities(migration: Migration, group: Group): Promise<void> {
   const marks = moved.map((id) => recordWrite(SHARD_ACTOR, 'migrated', id, { fleet: definition.name }));
   const entry = { kind: 'decision', body: { entities: moved.length, moved_to: definition.name } } as const;
   for (const store of group.standalone) await changeShardStore(home, store, ({ commit }) => commit(marks, [entry]));
-  warn(
-    `it took ${moved.length === 1 ? '1 entity' : `${moved.length} entities`} from standalone shards. "skein dlq" lists the values that it could not apply`,
-  );
+  const count = moved.length === 1 ? '1 entity' : `${moved.length} entities`;
+  warn(`it took ${count} from standalone shards. "skein dlq" lists the values that it could not apply`);
 }
 
 /** A value that the schema rejects becomes a dead letter, like any such delta. */
