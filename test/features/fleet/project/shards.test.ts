@@ -296,6 +296,12 @@ describe('shards in a fleet', () => {
     expect(await listed('--fleet', 'other')).toEqual([]);
   });
 
+  it('are not started from a file by skein shards spawn', async () => {
+    const { code, output } = await runCommand(home, 'shards', 'spawn', import.meta.filename).ended;
+    expect(code).toBe(2);
+    expect(output).toContain('skein up');
+  });
+
   it('see the same ctx.idempotencyKey when an unfinished request is replayed as in its original run', async () => {
     const [keys, called] = [[], Promise.withResolvers()];
     const handler = async (_, ctx) => {

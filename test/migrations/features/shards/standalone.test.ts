@@ -71,6 +71,8 @@ describe('the state directory of killed standalone shards', { timeout: 180_000 }
   it('gives a fleet their entities, and their open requests as dead letters, once', async () => {
     const place = storedShards();
     const ops = await openOps(place);
+    await ops.letters(LETTERS);
+    expect((await cli(place, 'dlq')).out).toContain('open request of the standalone shard app');
     await expectMigrated(place, ops);
     await ops.app.call(Service.Delta, { entity: 'queue', changes: null });
     await ops.app.close();
@@ -190,7 +192,7 @@ describe('the state directory of killed standalone shards', { timeout: 180_000 }
     const retried = await cli(place, 'dlq', 'retry', letters[0].key, ...run);
     expect(retried.code).not.toBe(0);
     expect(retried.out + retried.err).toContain('no longer run');
-    expect(await cli(place, 'dlq', 'drop', letters[0].key, '--yes', ...run)).toMatchObject({ code: 0 });
+    expect(await cli(place, 'dlq', 'drop', letters[0].key, ...run)).toMatchObject({ code: 0 });
   });
 
   it('verifies, explains, backs up and restores their ledgers, and migrates from the copy', async () => {
