@@ -113,8 +113,7 @@ describe('a message exchange', () => {
   it('does not keep addresses that nobody uses', () => {
     const exchange = make();
     for (let n = 0; n < 140_000; n++) exchange.send(numberedEnvelope(1, { audience: `sk.r.g.group${n}` }));
-    expect(exchange.unheard).toBe(140_000);
-    exchange.attach('host:r/a', () => true); // 131,072 addresses would be too many
+    expect(() => exchange.attach('host:r/a', () => true)).not.toThrow(); // 131,072 addresses would be too many
   });
 
   it('lets only individual addresses join, and only groups, topics or pools', () => {

@@ -317,4 +317,6 @@ it('refuses an incomplete halt scope such as "agents", but still accepts a store
   ]);
   expect(orderProblem(halt(1, 'agents'))).toBeNull();
   expect(orderProblem(resume(2, 1, 'agents'))).toBeNull();
+  expect(orderProblem(halt(1, 'mesh'))).toBeNull();
+  expect(orderProblem(resume(2, 1, 'mesh'))).toBeNull();
 });

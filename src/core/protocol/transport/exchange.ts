@@ -102,7 +102,6 @@ export class Exchange {
   #ready: Queue[] = [];
   #waiting = 0;
   #earliestExpiry = Number.POSITIVE_INFINITY;
-  #sentWithoutMembers = 0;
   #delivering = false;
 
   constructor(options: ExchangeOptions) {
@@ -122,11 +121,6 @@ export class Exchange {
   /** A lower bound on the next expiry of a queued message, or Infinity if none is queued. */
   get expiry(): Millis {
     return this.#waiting === 0 ? Number.POSITIVE_INFINITY : this.#earliestExpiry;
-  }
-
-  /** The number of messages that were sent to a group or topic without members. */
-  get unheard(): number {
-    return this.#sentWithoutMembers;
   }
 
   send(envelope: Envelope): void {
@@ -411,10 +405,7 @@ export class Exchange {
 
   #fanOutTargets(queue: Queue): readonly Queue[] {
     const targets = this.#memberQueues(queue);
-    if (targets.length === 0) {
-      this.#sentWithoutMembers += 1;
-      this.#removeIfUnused(queue);
-    }
+    if (targets.length === 0) this.#removeIfUnused(queue);
     return targets;
   }
 
