@@ -7,3 +7,4 @@ export type { Call, Scope } from './natural-language/calls.ts';
 export type { MODEL_TOOLS, checkCalls } from './natural-language/calls.ts';
 export type { LENGTH_MAX, nearestCommands } from './natural-language/grammar.ts';
 export type { atMost, availabilityKpi, checklistLine, Kpi, kpiLines, outageKpi, percentKpi } from './kpis.ts';
+export type { Suspicions } from './gather/dissent.ts';

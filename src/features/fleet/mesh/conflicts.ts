@@ -227,7 +227,7 @@ export class Conflicts {
 }
 
 function causeKey({ type, operation, heldBy = '' }: MemberConflict): string {
-  return `${type} ${heldBy} ${operation}`;
+  return `${type} ${heldBy ?? ''} ${operation}`;
 }
 
 /** It is derived from stored fields, so that a restarted node finds its open question instead of asking again. */

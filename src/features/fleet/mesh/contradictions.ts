@@ -1,5 +1,5 @@
 /** Quarantines the members of one node that keep contradicting their peers. That is a critical conflict, which only a person ends. */
-import { canonicalJson, errorMessage, type Json, sha256Hex } from '../../../core/kernel/index.ts';
+import { canonicalJson, errorMessage, sha256Hex } from '../../../core/kernel/index.ts';
 import type { GatherRequest } from '../../../platform/gather-types.ts';
 import type { MemberConflict } from '../../mesh/core/index.ts';
 import { Suspicions } from '../../mesh/gather/dissent.ts';
@@ -27,7 +27,7 @@ export class Contradictions {
         this.#suspicions.clear(member, type);
         continue;
       }
-      question ??= sha256Hex(canonicalJson(data as Json));
+      question ??= sha256Hex(canonicalJson(data));
       const gathers = this.#suspicions.add(member, type, { gather: id, question, peersSaid });
       if (gathers !== null) this.#quarantine(member, type, gathers);
     }

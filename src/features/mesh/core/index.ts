@@ -16,3 +16,4 @@ export type { findAway } from './members/presence.ts';
 export type { ConflictType } from './conflicts.ts';
 export type { STRATEGY } from './conflicts.ts';
 export { FUNCTION_MS_MAX } from './members/fan-out.ts';
+export type { conflictPriority, RESOLVE_WITHIN_MS } from './conflicts.ts';

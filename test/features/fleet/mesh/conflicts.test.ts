@@ -54,7 +54,7 @@ describe('a member that acts on Resolve', { timeout: 120_000 }, () => {
     await app.mesh.act(Switch, { version: 1 }, ANY);
 
     await released(app);
-    expect(resolved.map(({ member }) => member).toSorted()).toEqual(['cache', 'cdn', 'kiosk']);
+    expect(resolved.map(({ member }) => String(member)).toSorted()).toEqual(['cache', 'cdn', 'kiosk']);
     expect((await app.mesh.act(Switch, { version: 2 }, SAFE)).counts.committed).toBe(3);
   });
 
