@@ -57,7 +57,7 @@ export const SLOW: readonly string[] = [
   'examples/support-desk/fleet.test.ts',
   'examples/quorum-vote/main.test.ts',
   'test/public-api/{entry-points,full-disk,hostile-values,long-lists}.test.ts',
-  'test/features/fleet/{accepted-work,addressing,calls,client,client-operations,context-users,crashes,entities,failure-model,many-dead-letters,real-failures,flags,gather,memory,order-approvals,restored-data,restored-elsewhere,schedules,shared-state,stored-schedules,user-model,user-namespaces,user-scopes,work-ids,external/*,partition/partitions}.test.ts',
+  'test/features/fleet/{accepted-work,addressing,call-bids,call-faults,calls,client,client-operations,context-users,crashes,entities,failure-model,many-dead-letters,real-failures,flags,gather,memory,order-approvals,restored-data,restored-elsewhere,schedules,shared-state,stored-schedules,user-model,user-namespaces,user-scopes,work-ids,external/*,partition/partitions}.test.ts',
   'test/{runtime/proxy/clients,features/forges/gitlab-polls}.test.ts',
   'test/features/fleet/engine/{approvals,calls,compensations,data,default-steps,explicit-identity,lost-waits,map,parallel-steps,plain-promises,recovery,retention,steps,storm-handlers}.test.ts',
   'test/runtime/store/prune.test.ts',
@@ -77,6 +77,7 @@ export const SLOW: readonly string[] = [
   'test/operations/coding/*.test.ts',
   'test/operations/run-reader.test.ts',
   'test/migrations/features/run/open-runs.test.ts',
+  'test/migrations/features/fleet/calls/open-calls.test.ts',
   'test/migrations/features/mesh/standalone.test.ts',
   'test/operations/ledger/{logs,postmortem,verify-since}.test.ts',
   'test/features/memory/consensus/{group,simulation}.test.ts',
@@ -167,7 +168,7 @@ export const ISOLATED: readonly string[] = ['test/features/fleet/tracing/*.test.
 
 /** The gate or `full` runs a few seeds of each; `npm run test:chaos` runs them again with many. */
 export const SEEDED: readonly string[] = [
-  'test/features/fleet/{addressing,engine/plain-promises,failure-model,testing,user-model}.test.ts',
+  'test/features/fleet/{addressing,call-faults,engine/plain-promises,failure-model,testing,user-model}.test.ts',
   'test/{runtime/proxy/clients,features/forges/gitlab-polls}.test.ts',
   'test/core/host/cold-records.test.ts',
   'src/features/memory/core/{convergence,entries/fact-periods}.test.ts',

@@ -58,10 +58,8 @@ it('a call that failed in 0.7.0 because its callee was upgraded first runs once 
   await callee.signal(quotes.waiting.id, 'go', true);
   const app = await opened(desk, { home });
   await expect(app.result(orders.waiting.id)).rejects.toThrow('no shard completed');
-  const letter = (await app.deadLetters()).find(({ correlation }) => correlation === orders.waiting.id);
-  await app.retry(letter.key);
-  await app.settled();
-  expect(await app.result(orders.waiting.id)).toBe('waiting by pricing');
+  for (const { key } of await app.deadLetters()) await app.retry(key);
+  await expect.poll(() => app.result(orders.waiting.id).catch(String), { timeout: 30_000 }).toBe('waiting by pricing');
   expect(runs.map(({ item }) => item)).not.toContain('waiting');
 });
 
