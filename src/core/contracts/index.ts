@@ -13,6 +13,7 @@ export { catalogue, CATALOGUE } from './catalogue.ts';
 export {
   HOST_ACTOR,
   DEAD_TABLE,
+  DEAD_MARK_TABLE,
   DEAD_INDEX_STATE,
   DEAD_INDEX_TABLE,
   LETTERS_PAGE,

@@ -235,7 +235,7 @@ function toMemoryOptions(given: FleetMemoryOptions | undefined, embeddings: Embe
   return { ...options, config, ...(embeddings === undefined ? {} : { embeddings }) };
 }
 
-function findDefinitionProblems({ agents, inputs, offers, outputs, timetables, flags }: FleetDefinition): string[] {
+function findDefinitionProblems({ agents, inputs, outputs, timetables, flags }: FleetDefinition): string[] {
   const plans = agents.map(({ plan }) => plan);
   const problems: string[] = [];
   for (const { name } of plans) {

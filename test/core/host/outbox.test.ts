@@ -3,7 +3,6 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { host as own } from '../../../src/core/contracts/index.ts';
 import type { Id } from '../../../src/core/kernel/index.ts';
-import type { Actor } from '../../../src/core/ports/index.ts';
 import type { Envelope } from '../../../src/core/protocol/index.ts';
 import { PEER_BYTES_MAX, PEER_PENDING_MAX } from '../../../src/core/host/index.ts';
 import { address, Go, Loose, Numbered, Order, type SmallHost, SmallWorld } from './world.ts';

@@ -4,7 +4,6 @@ import { expect, test } from 'vitest';
 import { FleetMemory } from '../../../src/features/fleet/memory/fleet-memory.ts';
 import { fleet } from '../../../src/features/fleet/index.ts';
 import { partitionDirectory } from '../../../src/features/fleet/names.ts';
-import { listMemories } from '../../../src/features/memory/list-memories.ts';
 import { agent, defineContract, NonRetryableError, Type } from '../../../src/entry/index.ts';
 import { filesHolding } from '../memory/erased-text.ts';
 import { pathsContaining } from '../../support/stored-files.ts';

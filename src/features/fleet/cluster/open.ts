@@ -154,7 +154,7 @@ async function startNode(
   const { definition, telemetry, stopping, openOptions, node, addPlugin } = context;
   const { store, nats, security } = openOptions;
   const services = await startServices(context, calls.promise);
-  const { regions, control, memory } = services;
+  const { control, memory } = services;
 
   // Erasing needs open partitions, which meanwhile run no handler and answer no client.
   const cancelled = Promise.withResolvers<void>();
@@ -310,7 +310,7 @@ async function startServing(
 
   const { migrateStandaloneShards } = await import('../../../migrations/features/fleet/shards/standalone-shards.ts');
   const warn = (detail: string): void => node.report('warn', detail);
-  await migrateStandaloneShards({ definition, home, send: flow.send, readState: partitions.readState, warn });
+  await migrateStandaloneShards({ definition, home, flow, states: partitions, warn });
   if (embeddedBacklog.exists) await serveNodeBacklog(context, partitions, embeddedBacklog, () => true).start();
   await backlog.start();
   return { answerToken, directory, backlog, users };

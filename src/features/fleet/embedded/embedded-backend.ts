@@ -190,7 +190,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
         });
       }
       const { migrateStandaloneShards } = await import('../../../migrations/features/fleet/shards/standalone-shards.ts');
-      await migrateStandaloneShards({ definition, home, send: flow.send, readState: shards.readState, warn });
+      await migrateStandaloneShards({ definition, home, flow, states: shards, warn });
       for (const timetable of definition.timetables) void runTimetable(flow, timetable, stopping.signal);
       void host.schedules.run(await host.client, directory, stopping.signal);
       const servedBacklog = await backlog;

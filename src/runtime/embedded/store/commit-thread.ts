@@ -59,6 +59,7 @@ function serve(data: CommitThreadData, port: MessagePort): void {
         read(message.call, () => partition.scrub());
       } else {
         isClosed = true;
+        clearInterval(witnessTimer);
         partition.close();
         reply({ kind: 'closed' });
         port.close();

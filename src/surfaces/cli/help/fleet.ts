@@ -5,7 +5,7 @@
  */
 import type { MetadataName } from '../../../core/structures/message-metadata.ts';
 import { ADDRESS, ATTRIBUTE, COUNT, DATE, DELAY, type FlagType, integer, LABEL, number, oneOf } from '../../shared/flag-types.ts';
-import { ACCESS, CLUSTER, type Flags, forSubcommands, HOME } from '../../shared/flags.ts';
+import { ACCESS, CLUSTER, type Flags, HOME } from '../../shared/flags.ts';
 import type { Commands } from './command.ts';
 
 export const RUNNING_FLEET: Flags = {

@@ -158,6 +158,24 @@ describe('the state directory of killed standalone shards', { timeout: 180_000 }
     await until(async () => withDetail(await decided.app.deadLetters(), 'open request').length === 2);
   });
 
+  it('does not mix two groups of shards, and gives a group to the fleet of its name', async () => {
+    const place = storedShards();
+    await (await skein.openHost({ home: place.home, realm: 'lab', name: 'probe', rooms: [] })).close();
+    const path = join(place.home, 'hosts', hostId('lab', 'probe'), 'store.db');
+    const status = { said: [{ by: 'probe', version: 1, value: 'testing' }], past: { probe: 1 } };
+    const write = recordWrite('fleet', 'entity', 'api', { type: 'service', fields: { status } });
+    await changeShardStore(place.home, { path, ledger: 'host/lab/probe' }, ({ commit }) => commit([write], []));
+
+    const ops = await openOps(place);
+    expect(await ops.read('api')).toBeNull();
+    expect(place.warnings.join('\n')).toContain('both match, so name a fleet after one of them');
+    await ops.app.close();
+
+    const lab = await opened(fleet({ name: 'lab', agents: [Service] }), { home: place.home });
+    expect((await lab.call(Service.Delta, { entity: 'api' })).value).toEqual({ status: 'testing' });
+    expect(await (await openOps(place)).read('api')).toMatchObject({ p95: 850.5 });
+  });
+
   it('takes a request that a retiring shard had sent to another, which never got it', async () => {
     const place = storedShards();
     const monitor = readShardStores(place.home, expect.unreachable).find(({ name }) => name === 'monitor');
@@ -231,8 +249,9 @@ describe('the state directory of killed standalone shards', { timeout: 180_000 }
 
     // Her last message is open, and ends when its fleet next starts.
     const { out } = await cli(place, 'forget', '--user', 'ann', '--fleet', 'desk');
-    for (const name of ['translator', 'fleet-desk', 'fleet-stock'])
+    for (const name of ['translator', 'fleet-desk', 'fleet-stock']) {
       expect(holders('quince'), out).not.toContain(hostId('fleet', name));
+    }
     const desk = await opened(fleet({ name: 'desk', agents: [agent('clerk', { inputs: [Ticket] }, () => {})] }), {
       home: place.home,
     });

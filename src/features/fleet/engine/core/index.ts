@@ -247,6 +247,7 @@ export {
 } from './threads.ts';
 export { anonymousUser, endUser } from './users.ts';
 export type { asTextPart, convertsOutputs } from '../../../../migrations/features/fleet/engine/core/record-version-1.ts';
+export { MIGRATED_ATTRIBUTE } from '../../../../migrations/features/fleet/engine/core/migrated-inputs.ts';
 export type { possibleOwners } from '../../../../migrations/features/fleet/engine/core/unhashed-states.ts';
 export { nextAttempt, outlastsOutages } from './handlers/retries.ts';
 export type { HolderState } from './leases.ts';

@@ -57,7 +57,7 @@ export async function storeLetter({ commit }: ClosedStore, request: OpenRequest,
   const { id, store, record } = request;
   // Another fleet may have dealt with it since it was read.
   const [current] = queryStore(store.path, [{ room: SHARD_ACTOR, table: 'need', keys: [id] }])[0]!;
-  if (current === undefined || !equalJson(JSON.parse(current.value) as Json, record as unknown as Json)) return;
+  if (current === undefined || !equalJson(JSON.parse(current.value) as Json, record)) return;
 
   const source = `host:${store.group}/${store.host}`;
   const type = record.asked.need_type;

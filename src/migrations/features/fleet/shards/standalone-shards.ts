@@ -42,8 +42,8 @@ const IDS_SHOWN = 3;
 export interface OpeningFleet {
   readonly definition: FleetDefinition;
   readonly home: string;
-  readonly send: Flow['send'];
-  readonly readState: ShardProbe['readState'];
+  readonly flow: Pick<Flow, 'send'>;
+  readonly states: Pick<ShardProbe, 'readState'>;
   readonly warn: (detail: string) => void;
 }
 
@@ -124,8 +124,8 @@ function readGroup(name: string, stores: readonly ShardStore[], fleets: readonly
 }
 
 /**
- * Returns the contract through which this fleet takes some data of a group. A group that is named like a fleet belongs to it.
- * Otherwise the data must match one contract of one fleet, and no other group may have such data.
+ * Returns the contract through which this fleet takes some data of a group. A group that is named like a fleet is that
+ * fleet's only one. Otherwise the data must match one contract of one fleet, and no other group may have such data.
  */
 function claim(
   { definition, groups, offered }: Migration,
@@ -133,12 +133,14 @@ function claim(
   data: { isFor(type: string): boolean; isIn(other: Group): boolean; readonly remedy: string },
 ): Contract | Unclaimed {
   const isNamed = offered.has(group.name);
-  const candidates = [...offered].filter(([name]) => !isNamed || name === group.name);
+  const hasOwnGroup = (fleet: string): boolean => groups.some(({ name }) => name === fleet);
+  const candidates = [...offered].filter(([name]) => (isNamed ? name === group.name : !hasOwnGroup(name)));
   const takers = candidates.filter(([, types]) => types.some((type) => data.isFor(type))).map(([name]) => name);
   if (takers.length === 0) return { reason: `${data.remedy} in ${isNamed ? `the fleet ${group.name}` : 'a fleet'}` };
   if (!takers.includes(definition.name)) return { reason: null };
-  if (takers.length > 1)
+  if (takers.length > 1) {
     return { reason: `the fleets ${takers.join(' and ')} both match: take it out of all but one, and restart them` };
+  }
 
   const rival = isNamed ? undefined : groups.find((other) => other !== group && !offered.has(other.name) && data.isIn(other));
   if (rival !== undefined) {
@@ -180,14 +182,14 @@ async function moveEntities(migration: Migration, group: Group): Promise<void> {
 
 /** A value that the schema rejects becomes a dead letter, like any such delta. */
 async function sendEntity(migration: Migration, Delta: Contract, { id, values, rivals }: MergedEntity): Promise<void> {
-  const { definition, send, readState } = migration;
+  const { definition, flow, states } = migration;
   const publish = (changes: Json, note: string | null): Promise<unknown> => {
     const data = { entity: id, changes };
     const key = `standalone/${sha256Hex(canonicalJson([Delta.type, data]))}`;
-    return send(Delta, data, { key, ...(note !== null && asDeadLetter(note)) });
+    return flow.send(Delta, data, { key, ...(note !== null && alreadyExpired(note)) });
   };
   const keeper = definition.agents.find(({ offers }) => offers.some(({ type }) => type === Delta.type))!;
-  const exists = (await readState(keeper.plan, id)) !== null;
+  const exists = (await states.readState(keeper.plan, id)) !== null;
   if (values !== null) {
     await publish(values, exists ? 'standalone shards had these values, and the fleet has its own: a retry replaces them' : null);
   }
@@ -244,7 +246,7 @@ async function sendRequest(
     const user = userOfCaller(caller);
     // A fleet that served this request has stored it under the same key, and so does not get it twice.
     const options = { key: `shard/${id}`, onConflict: 'first', ...(user !== undefined && { user }) } as const;
-    await migration.send(contract, data, { ...options, ...(letter?.retry !== true && asDeadLetter(note)) });
+    await migration.flow.send(contract, data, { ...options, ...(letter?.retry !== true && alreadyExpired(note)) });
     const owner = namedUser(contract, data) ?? user;
     return { user: owner === undefined ? undefined : userHash(owner) };
   } catch (error) {
@@ -253,6 +255,6 @@ async function sendRequest(
 }
 
 /** A message that has expired becomes a dead letter before any handler starts, also on a node of the previous release. */
-function asDeadLetter(note: string): SendOptions {
+function alreadyExpired(note: string): SendOptions {
   return { expiresAt: 0, attributes: { [MIGRATED_ATTRIBUTE]: note.slice(0, NOTE_CHARS_MAX) } };
 }
