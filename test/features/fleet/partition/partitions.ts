@@ -1,4 +1,5 @@
 /** The partitions of a fleet in this process, on SQLite, behind a link that loses, repeats and delays requests by a seed. */
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { PartitionLink } from '../../../../src/features/fleet/partition/link.ts';
@@ -50,7 +51,10 @@ export async function openPartitions(definition, { count = 3, seed = 1, faults =
   });
   const backend = {
     blobs: fileBlobs(join(home, 'blobs')),
-    store: ({ realm, host }) => new SqliteStore({ path: join(home, `${host}.db`), realm, host, journal: 'contracts' }),
+    store({ realm, host }) {
+      mkdirSync(join(home, host), { recursive: true });
+      return new SqliteStore({ path: join(home, host, 'store.db'), realm, host, journal: 'contracts' });
+    },
     committedAt: async () => 0,
   };
   const start = async (number, code) => {
