@@ -493,26 +493,6 @@ export interface paths {
         readonly patch?: never;
         readonly trace?: never;
     };
-    readonly "/api/v1/shards": {
-        readonly parameters: {
-            readonly query?: never;
-            readonly header?: never;
-            readonly path?: never;
-            readonly cookie?: never;
-        };
-        /**
-         * List the shards
-         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
-         */
-        readonly get: operations["listShards"];
-        readonly put?: never;
-        readonly post?: never;
-        readonly delete?: never;
-        readonly options?: never;
-        readonly head?: never;
-        readonly patch?: never;
-        readonly trace?: never;
-    };
     readonly "/api/v1/messages": {
         readonly parameters: {
             readonly query?: never;
@@ -1408,43 +1388,6 @@ export interface paths {
         readonly patch?: never;
         readonly trace?: never;
     };
-    readonly "/api/v1/mesh": {
-        readonly parameters: {
-            readonly query?: never;
-            readonly header?: never;
-            readonly path?: never;
-            readonly cookie?: never;
-        };
-        /**
-         * Read the state of the standalone mesh
-         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
-         */
-        readonly get: operations["getMesh"];
-        readonly put?: never;
-        readonly post?: never;
-        readonly delete?: never;
-        readonly options?: never;
-        readonly head?: never;
-        readonly patch?: never;
-        readonly trace?: never;
-    };
-    readonly "/api/v1/mesh/commands": {
-        readonly parameters: {
-            readonly query?: never;
-            readonly header?: never;
-            readonly path?: never;
-            readonly cookie?: never;
-        };
-        readonly get?: never;
-        readonly put?: never;
-        /** Heal or freeze a part of the standalone mesh, or give it a sentence, which may stop work but not resume it */
-        readonly post: operations["commandMesh"];
-        readonly delete?: never;
-        readonly options?: never;
-        readonly head?: never;
-        readonly patch?: never;
-        readonly trace?: never;
-    };
     readonly "/api/v1/coding-agents": {
         readonly parameters: {
             readonly query?: never;
@@ -2075,6 +2018,10 @@ export interface components {
             readonly priority?: 0 | 1 | 2 | 3;
             readonly timeoutMs?: number;
             readonly quorum?: number;
+            /** @description The largest share in conflict */
+            readonly conflictMax?: number;
+            /** @description The largest share still preparing */
+            readonly transitMax?: number;
             /** @description Abort if an enrolled member is away or quarantined */
             readonly requireAll?: boolean;
             /** @description Keep it as the current value, which members get when they join */
@@ -2469,23 +2416,6 @@ export interface components {
             readonly otherAttempts: number;
             readonly resetAt: string | null;
         };
-        readonly CommandMeshRequest: {
-            /** @enum {string} */
-            readonly command: "heal" | "freeze";
-            readonly target: string;
-            readonly dryRun?: boolean;
-        } | {
-            /** @constant */
-            readonly command: "say";
-            readonly text: string;
-        };
-        readonly CommandMeshResponse: {
-            /** @description False if the mesh could not carry out the command */
-            readonly ok: boolean;
-            readonly lines: readonly string[];
-            /** @description A command to run next, or an empty string */
-            readonly next: string;
-        };
         readonly CompleteCallbackResponse: {
             /** @constant */
             readonly received: true;
@@ -2670,6 +2600,8 @@ export interface components {
             /** @enum {unknown} */
             readonly priority?: 0 | 1 | 2 | 3;
             readonly timeoutMs?: number;
+            /** @description The capability of each stage of a pipeline */
+            readonly stages?: readonly string[];
         };
         readonly DelegateResponse: {
             readonly id: string;
@@ -2681,6 +2613,18 @@ export interface components {
             readonly error?: string;
             readonly failures: readonly components["schemas"]["MemberFailure"][];
             readonly durationMs: number | null;
+            readonly stages?: readonly {
+                readonly id: string;
+                /** @enum {string} */
+                readonly outcome: "done" | "failed" | "timeout" | "unknown";
+                readonly member: string;
+                readonly node: string | null;
+                readonly value?: unknown;
+                readonly error?: string;
+                readonly failures: readonly components["schemas"]["MemberFailure"][];
+                readonly durationMs: number | null;
+                readonly capability: string;
+            }[];
         };
         readonly DescribeMessageResponse: {
             readonly id: string;
@@ -3196,19 +3140,7 @@ export interface components {
             /** @description The enrolled members that were not connected */
             readonly away?: readonly string[];
             readonly current?: readonly components["schemas"]["CurrentValue"][];
-            readonly conflicts: readonly {
-                readonly member: string;
-                readonly sector: string;
-                readonly type: string;
-                readonly detail: string;
-                readonly operation: string;
-                readonly at: number;
-                readonly priority: number;
-            }[];
-        };
-        readonly GetMeshResponse: {
-            /** @description Null while no standalone mesh runs */
-            readonly mesh: components["schemas"]["NumberedMesh"] | null;
+            readonly conflicts: readonly components["schemas"]["MemberConflict"][];
         };
         readonly GetResultResponse: {
             /** @description The message's own id after a send, and otherwise the id in the path */
@@ -3269,7 +3201,7 @@ export interface components {
                 readonly name: string;
                 readonly live: boolean;
             }[];
-            /** @description The fleets, agents, runs and mesh that could be halted */
+            /** @description The fleets, agents and runs that could be halted */
             readonly scopes: readonly string[];
             /** @description How many operators must confirm a resume */
             readonly resumeNeeds: number;
@@ -3699,6 +3631,20 @@ export interface components {
             /** @description Where a function member is called */
             readonly url?: string;
         };
+        /** MemberConflict */
+        readonly MemberConflict: {
+            readonly member: string;
+            readonly sector: string;
+            readonly type: string;
+            readonly detail: string;
+            readonly operation: string;
+            readonly at: number;
+            readonly priority: number;
+            readonly action?: string;
+            /** @enum {string} */
+            readonly heldBy?: "operator" | "peers";
+            readonly escalatedAt?: number;
+        };
         /** MemberFailure */
         readonly MemberFailure: {
             readonly member: string;
@@ -3888,96 +3834,6 @@ export interface components {
             readonly type: "tool-call" | "tool-result";
             readonly name: string;
             readonly value: unknown;
-        };
-        /** NumberedMesh */
-        readonly NumberedMesh: {
-            readonly at: number;
-            readonly synthetic?: boolean;
-            readonly status: {
-                readonly agents: number;
-                readonly active: number;
-                readonly degraded: number;
-                readonly offline: number;
-                readonly quarantined: number;
-                readonly mode: string;
-                readonly frozen: readonly string[];
-                readonly restrictions: readonly string[];
-                readonly openClusters: number;
-                readonly conflictsHour: number;
-                readonly meanImpedanceMs: number;
-                readonly underWay: readonly ({
-                    readonly operation: string;
-                    readonly target: number;
-                    readonly ready: number;
-                } & {
-                    readonly [key: string]: unknown;
-                })[];
-            } & {
-                readonly [key: string]: unknown;
-            };
-            readonly incidents: readonly ({
-                readonly at: number;
-                readonly where: string;
-                readonly agents: number;
-                readonly done: string;
-            } & {
-                readonly [key: string]: unknown;
-            })[];
-            readonly asked: readonly ({
-                readonly job: number;
-                readonly text: string;
-                readonly asked: readonly string[];
-            } & {
-                readonly [key: string]: unknown;
-            })[];
-            readonly moment: {
-                readonly cells: string;
-                readonly clustersPerSector: number;
-                readonly agentsPerCluster: number;
-                readonly counts: readonly number[];
-            } & {
-                readonly [key: string]: unknown;
-            };
-            readonly last: ({
-                readonly verb: string;
-                readonly text: string;
-                readonly target: number;
-                readonly windowMs: number;
-                readonly timed?: boolean;
-                readonly invited: number;
-                readonly inWindow: number;
-                /** @description Commits in each half millisecond, from 10 ms before the target time */
-                readonly arrival: readonly number[];
-                readonly offUs: ({
-                    readonly p50: number;
-                    readonly p99: number;
-                } & {
-                    readonly [key: string]: unknown;
-                }) | null;
-                readonly classes: readonly ({
-                    readonly agentClass: number;
-                    readonly told: number;
-                    readonly tookMs: ({
-                        readonly p50: number;
-                        readonly p95: number;
-                    } & {
-                        readonly [key: string]: unknown;
-                    }) | null;
-                    /** @description A sample of agents, in milliseconds before the target time */
-                    readonly dots: readonly ({
-                        readonly toldMs: number;
-                        readonly readyMs: number | null;
-                    } & {
-                        readonly [key: string]: unknown;
-                    })[];
-                } & {
-                    readonly [key: string]: unknown;
-                })[];
-            } & {
-                readonly [key: string]: unknown;
-            }) | null;
-        } & {
-            readonly [key: string]: unknown;
         };
         /** Picture */
         readonly Picture: {
@@ -4425,26 +4281,6 @@ export interface components {
                 readonly key: string;
                 readonly error: string;
             }[];
-        };
-        /** ShardList */
-        readonly ShardList: {
-            readonly items: readonly components["schemas"]["ShardRow"][];
-            readonly next: string | null;
-            /** @description What is missing from this answer, in sentences */
-            readonly notes: readonly string[];
-        };
-        /** ShardRow */
-        readonly ShardRow: {
-            readonly name: string;
-            readonly group: string;
-            readonly state: string;
-            readonly role: string | null;
-            readonly capabilities: readonly string[];
-            readonly activeTasks: number;
-            readonly load: number | null;
-            readonly completed: number | null;
-            readonly failed: number | null;
-            readonly averageLatencyMs: number | null;
         };
         readonly SignalMessageRequest: {
             /** @description Default: {} */
@@ -5680,31 +5516,6 @@ export interface operations {
                 content: {
                     readonly "application/json": components["schemas"]["FleetSeries"];
                     readonly "text/event-stream": components["schemas"]["FleetSeries"];
-                };
-            };
-            readonly default: components["responses"]["Problem"];
-        };
-    };
-    readonly listShards: {
-        readonly parameters: {
-            readonly query?: {
-                readonly cursor?: string;
-                readonly limit?: number;
-            };
-            readonly header?: never;
-            readonly path?: never;
-            readonly cookie?: never;
-        };
-        readonly requestBody?: never;
-        readonly responses: {
-            /** @description OK */
-            readonly 200: {
-                headers: {
-                    readonly [name: string]: unknown;
-                };
-                content: {
-                    readonly "application/json": components["schemas"]["ShardList"];
-                    readonly "text/event-stream": components["schemas"]["ShardList"];
                 };
             };
             readonly default: components["responses"]["Problem"];
@@ -7178,53 +6989,6 @@ export interface operations {
                 };
                 content: {
                     readonly "application/json": components["schemas"]["GetMeResponse"];
-                };
-            };
-            readonly default: components["responses"]["Problem"];
-        };
-    };
-    readonly getMesh: {
-        readonly parameters: {
-            readonly query?: never;
-            readonly header?: never;
-            readonly path?: never;
-            readonly cookie?: never;
-        };
-        readonly requestBody?: never;
-        readonly responses: {
-            /** @description OK */
-            readonly 200: {
-                headers: {
-                    readonly [name: string]: unknown;
-                };
-                content: {
-                    readonly "application/json": components["schemas"]["GetMeshResponse"];
-                    readonly "text/event-stream": components["schemas"]["GetMeshResponse"];
-                };
-            };
-            readonly default: components["responses"]["Problem"];
-        };
-    };
-    readonly commandMesh: {
-        readonly parameters: {
-            readonly query?: never;
-            readonly header?: never;
-            readonly path?: never;
-            readonly cookie?: never;
-        };
-        readonly requestBody?: {
-            readonly content: {
-                readonly "application/json": components["schemas"]["CommandMeshRequest"];
-            };
-        };
-        readonly responses: {
-            /** @description OK */
-            readonly 200: {
-                headers: {
-                    readonly [name: string]: unknown;
-                };
-                content: {
-                    readonly "application/json": components["schemas"]["CommandMeshResponse"];
                 };
             };
             readonly default: components["responses"]["Problem"];
