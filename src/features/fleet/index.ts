@@ -46,6 +46,8 @@ export type {
   MeshTextMethods,
 } from './mesh/verb-types.ts';
 export { selectorNames } from './mesh/cascade.ts';
+export type { parseExclusion } from './mesh/routing/routing-methods.ts';
+export type { describeExclusion, describeHours } from './mesh/routing/routing-sentences.ts';
 export type { History } from './mesh/history.ts';
 export type { dailyChecks, meshKpis } from './mesh/reports.ts';
 export { joinMesh } from './mesh/members/join.ts';

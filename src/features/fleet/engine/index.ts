@@ -4,7 +4,7 @@ export type { Flow, FlowOptions, FlowOutput } from './flow.ts';
 export type { HostInternals } from './open.ts';
 export { aBudget, type Handler, anAgent } from './definition/agent.ts';
 export type { FlowServices, IsolatedRun, RunIo } from './execution/run-services.ts';
-export { anAction, Ask, Broadcast, Delegate, someLabels } from './definition/member-rules.ts';
+export { anAction, Ask, Broadcast, Delegate, type OperatorTask, someLabels } from './definition/member-rules.ts';
 export type {
   AgentContext,
   AgentRuntime,
@@ -226,6 +226,7 @@ export type {
   MemberOutcome,
   MemberSelector,
   MeshDelegateResult,
+  PipelineStage,
 } from './definition/mesh-types.ts';
 export { inspectFunction, isInspectorAvailable } from './inspector.ts';
 export type { StartedOperation } from './execution/execution-types.ts';

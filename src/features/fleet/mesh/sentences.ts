@@ -192,7 +192,8 @@ class SentenceInterpreter {
         ? ['no members']
         : slowest.map(({ name, impedanceMs }) => `${name}: ${impedanceMs?.toFixed(1) ?? '?'} ms`);
     }
-    this.topic = this.#resolve({ targets: call.input.targets ?? ['mesh'] });
+    const targets = 'targets' in call.input ? call.input.targets : undefined;
+    this.topic = this.#resolve({ targets: targets ?? ['mesh'] });
     const members = this.#membersMatching(this.topic);
     if (tool === 'conflicts') {
       const selectedKeys = new Set(members.map(({ sector, name }) => `${sector} ${name}`));

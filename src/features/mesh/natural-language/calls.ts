@@ -24,7 +24,7 @@ type ChangeCall =
   | ToolCall<'heal' | 'freeze' | 'thaw' | 'route_around', Scope>
   | ToolCall<'broadcast' | 'ask' | 'delegate', { readonly target: string; readonly text: string }>
   | ToolCall<'exclude' | 'include', { readonly class: string; readonly capability: string }>
-  | ToolCall<'calibrate'>;
+  | ToolCall<'calibrate', { readonly targets?: never }>;
 export type Call = ReadCall | ChangeCall;
 type Tools = Readonly<Record<Call['tool'], TObject>>;
 

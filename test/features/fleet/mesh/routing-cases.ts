@@ -80,7 +80,7 @@ export function routingCases(createSite) {
       race ? ctx.race({ done: ctx.delegate('x', { stages: ['broken'] }), late: ctx.sleep(1) }) : ctx.delegate('why?', { stages }),
     );
     const broken = agent('broken', { offers: [Delegate], maxAttempts: 1 }, ({ before }) =>
-      Promise.reject(new Error(`not ${before}`)),
+      Promise.reject(new Error(`not ${String(before)}`)),
     );
     const { near, far, restart, serve } = await start([chief, broken, person('reviewer')]);
     await joined(far, {
