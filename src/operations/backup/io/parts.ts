@@ -29,7 +29,7 @@ const PARTS: readonly (readonly [PartKind, RegExp])[] = [
   ['secret', /^(?:(?:runs|hosts|mesh)\/[0-9a-f]{1,12}|witness)\/(?:host\.key|identity\.seed)$/],
   [
     'file',
-    /^(?:(?:runs|hosts|mesh)\/[0-9a-f]{1,12}|witness)\/(?:host\.pub|report\.html|notified|store\.keys?|(?:erasures|member-keys)\.jsonl|agents\.json)$/,
+    /^(?:(?:runs|hosts|mesh)\/[0-9a-f]{1,12}|witness)\/(?:host\.pub|report\.html|notified|store\.keys?|(?:erasures|member-keys)\.jsonl|(?:agents|offers)\.json)$/,
   ],
   ['file', /^runs\/[1-9]\d{0,8}\/caller\.json$|^removed-runs\/[1-9]\d{0,8}$/],
   ['file', /^runs\/[1-9]\d{0,8}\/transcripts\/[a-z0-9_-]+\.\d+(?:\.reviewer)?\.jsonl$/],
