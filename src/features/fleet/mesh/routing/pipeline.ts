@@ -16,7 +16,7 @@ export async function runPipeline(
   if (single !== undefined) throw new InvalidOptionError('delegate: each of the stages is a capability, so leave out capability');
 
   const ran: PipelineStage[] = [];
-  for (const capability of [...stages]) {
+  for (const capability of stages) {
     const input = ran.length === 0 ? {} : { before: ran.at(-1)!.value ?? null };
     const result = await runStage(capability, input, ran.length + 1);
     ran.push({ ...result, capability });
