@@ -130,10 +130,10 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, erasure and proofs in a 
     await database.query('CREATE RULE kept AS ON DELETE TO skein.blob DO INSTEAD NOTHING');
 
     const app = await place.open(shop());
-    const health = async () => JSON.stringify(await app.health());
-    await expect.poll(health, PATIENTLY).toContain('an erasure is unfinished');
+    const reasons = async () => (await app.readiness()).reasons.join();
+    await expect.poll(reasons, PATIENTLY).toContain('an erasure is unfinished');
     await database.query('DROP RULE kept ON skein.blob');
-    await expect.poll(health, PATIENTLY).not.toContain('an erasure is unfinished');
+    await expect.poll(reasons, PATIENTLY).not.toContain('an erasure is unfinished');
     expect(await place.holders('Quixobar')).toEqual([]);
   });
 
