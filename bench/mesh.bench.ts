@@ -20,7 +20,11 @@ export default async function meshBench(): Promise<readonly Measurement[]> {
   try {
     const members = Array.from({ length: MEMBERS }, (_, i) => `member-${i}`);
     const joined = await joinMesh({ home, members, offers: [Broadcast], answer: () => true, actions: [Broadcast], commit() {} });
-    return await measureRounds(app).finally(() => joined.leave());
+    try {
+      return await measureRounds(app);
+    } finally {
+      await joined.leave();
+    }
   } finally {
     await app.close();
     rmSync(home, { recursive: true, force: true });

@@ -77,3 +77,5 @@ export { applyErasures, emptyErasureList, type ErasureList, exportErasures, type
 export { explainSubject, explainTimeline, readFleetSeries, readModelCall } from './timelines.ts';
 export { reviseIn, sharedUserScope, storesOfUser, userScopes } from './memory/users.ts';
 export { selectWritableMemories } from './memory/targets.ts';
+export type { selectMembers } from './mesh-members.ts';
+export type { translateSentence } from './sentence-model.ts';

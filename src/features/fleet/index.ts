@@ -143,3 +143,5 @@ export type {
 } from './users/erasure-wait.ts';
 export type { KeyFile } from './keys/key-file.ts';
 export type { rowsOf } from './keys/key-rows.ts';
+export type { Translation, TranslationRequest } from './mesh/translation-wire.ts';
+export type { TextChange } from './mesh/sentences.ts';

@@ -16,3 +16,11 @@ export { localPostmortem } from './postmortem/local.ts';
 export { clusterPostmortem } from './postmortem/in-cluster.ts';
 export { verifyMemories, withMemories, withMemoryRecords } from './verify-memory.ts';
 export { isUndamaged, keepLocalCheckpoints, keepReported } from './saved-checkpoints.ts';
+export type { findMeshStores, meshStorePath } from '../../migrations/operations/ledger/mesh-stores.ts';
+export type {
+  isMeshBackup,
+  MeshRecords,
+  readMeshBackup,
+  readMeshStore,
+  StoredConflict,
+} from '../../migrations/operations/ledger/mesh-records.ts';

@@ -55,3 +55,6 @@ export { type CostPool } from './cost-pool.ts';
 export { presetNotes } from './presets/plan-notes.ts';
 export type { withRunnableChecks } from './runnable-checks.ts';
 export type { Launch } from './prepared-launch.ts';
+export type { declaredRates, storedPrices } from './cost/call-tally.ts';
+export type { Model } from './model/model-config.ts';
+export type { SingleAnswer } from './model/single-turn.ts';

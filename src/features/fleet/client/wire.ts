@@ -22,7 +22,7 @@ import type { OnBehalf, SendOptions } from '../engine/client/send-options.ts';
 import type { FlagRequests } from '../flags/control.ts';
 import type { ScheduleRequests } from '../schedules/control.ts';
 import type { MeshRequest } from '../mesh/requests.ts';
-import type { TranslationRequest } from '../mesh/translations.ts';
+import type { TranslationRequest } from '../mesh/translation-wire.ts';
 import type { Assignment, DelegateRequest } from '../mesh/gather/delegation-wire.ts';
 import type { GatherWireRequest } from '../mesh/gather/gather-wire.ts';
 import type { AnswerRequest } from '../mesh/gather/person-answers.ts';

@@ -255,3 +255,4 @@ export type { afterMicrotasks } from './execution/call-sites.ts';
 export type { DURABLE_PROVIDER } from './spending/ai-sdk-calls.ts';
 export { FLOW_ACTOR, USER_TABLE } from './core/index.ts';
 export type { EscalatedConflict, Escalation, ReportedConflict, Resolve } from './definition/conflict-contracts.ts';
+export type { ModelPricing } from './definition/usage.ts';

@@ -27,7 +27,7 @@ import { writeLine } from './members/lines.ts';
 import type { MeshNode, MeshNodeOptions } from './node.ts';
 import { listenForMembers } from './members/socket.ts';
 import { answerRouting } from './routing/routing-rules.ts';
-import type { TranslationRequest } from './translations.ts';
+import type { TranslationRequest } from './translation-wire.ts';
 import type { ActOptions } from './types.ts';
 import { unlessAborted } from '../client/abort.ts';
 import { operationCaller, TASK_PREFIX } from '../names.ts';

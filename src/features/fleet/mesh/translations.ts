@@ -5,30 +5,14 @@
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import { sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
 import { MESH_AGENT } from '../engine/core/plan.ts';
-import { acceptSpend, type ModelPricing, modelSpend, type ModelUsage, spendDetails } from '../engine/definition/usage.ts';
+import { acceptSpend, modelSpend, spendDetails } from '../engine/definition/usage.ts';
 import { CallEstimator } from '../engine/spending/call-estimates.ts';
 import type { MeshAccounts } from './accounts.ts';
 import type { MemberGuard } from './guard.ts';
+import type { TranslationRequest } from './translation-wire.ts';
 
 /** The action that a policy sees. Its input has `text`, `from` and `model`. */
 const TRANSLATE_TYPE = 'operator.intent.translate.v1';
-
-export interface Translation {
-  readonly id: string;
-  /** The operator, whose name is not verified. */
-  readonly from: string;
-  readonly text: string;
-  readonly pricing: ModelPricing & { readonly model: string };
-  /** The instructions and the tools, from which the cost is estimated. */
-  readonly prompt: string;
-  readonly maxOutputTokens: number;
-}
-
-/** Each is safe to repeat. `usage` is `unknown` if the call may have cost something that the model did not report. */
-export type TranslationRequest = { readonly op: 'translation'; readonly translation: Translation } & (
-  | { readonly do: 'begin' | 'check' }
-  | { readonly do: 'end'; readonly usage: ModelUsage | 'unknown' }
-);
 
 /**
  * The ledger gets no part of the sentence, because its entries cannot be erased.

@@ -9,7 +9,13 @@ import { resolveHome } from '../../../surfaces/shared/home.ts';
 import { iso } from '../../../surfaces/shared/iso-time.ts';
 import { type Surface, wantsJson } from '../../../surfaces/shared/surface.ts';
 import { findMeshStores } from '../../operations/ledger/mesh-stores.ts';
-import { isMeshBackup, type MeshRecords, readMeshBackup, readMeshStore, type StoredConflict } from './mesh-records.ts';
+import {
+  isMeshBackup,
+  type MeshRecords,
+  readMeshBackup,
+  readMeshStore,
+  type StoredConflict,
+} from '../../operations/ledger/mesh-records.ts';
 
 const HOUR_MS = 3_600_000;
 /** Nothing can finish a job, so `skein status` mentions it only for this long after its deadline. */

@@ -50,7 +50,7 @@ export type ModelResponse =
 export interface ModelRequest {
   readonly instructions: string;
   readonly messages: readonly ModelMessage[];
-  readonly tools: Readonly<Record<string, Tool>>;
+  readonly tools: Readonly<Record<string, Pick<Tool, 'says' | 'input'>>>;
   readonly outputTokensMax?: number | undefined;
   /** The request times out if its reply pauses for this long. Only `signal` limits the wait for the first token. */
   readonly idleMs: number;

@@ -206,7 +206,7 @@ function extractTokenCounts({
   };
 }
 
-function toolSet(sdk: Sdk, tools: Readonly<Record<string, Tool>>): ToolSet {
+function toolSet(sdk: Sdk, tools: Readonly<Record<string, Pick<Tool, 'says' | 'input'>>>): ToolSet {
   return Object.fromEntries(
     Object.entries(tools).map(([name, tool]) => [
       name,

@@ -10,7 +10,7 @@ import type { Tool } from './tools.ts';
 export interface SingleTurn {
   readonly instructions: string;
   readonly text: string;
-  readonly tools: Readonly<Record<string, Tool>>;
+  readonly tools: Readonly<Record<string, Pick<Tool, 'says' | 'input'>>>;
   readonly outputTokensMax: number;
   readonly timeoutMs: number;
   readonly signal: AbortSignal;

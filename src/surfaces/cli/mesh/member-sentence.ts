@@ -9,11 +9,11 @@ import { createMeshClient } from '../../../features/fleet/client/connect.ts';
 import { gatherThrough } from '../../../features/fleet/mesh/gather/gather-client.ts';
 import { answerSentence, type MeshConversation, type TextChange } from '../../../features/fleet/mesh/sentences.ts';
 import type { Reading } from '../../../features/mesh/natural-language/grammar.ts';
-import { createStateDirectory } from '../../../platform/index.ts';
+import { createStateDirectory, findProjectRoot } from '../../../platform/index.ts';
 import { unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { resolveHome } from '../../shared/home.ts';
-import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
+import { emit, type ExitCode, skeinFile, type Surface } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
 import { readClusterAddress } from '../cluster/address.ts';
 import { withFleet } from '../fleet/running-fleet.ts';
@@ -41,8 +41,11 @@ export function sendSentence(text: string, flags: Parsed, surface: Surface): Pro
       exits.push(exit);
       return lines;
     };
-    const translate = async (sentence: string): Promise<Reading> =>
-      (await import('./sentence-model.ts')).translateSentence(sentence, model, connection, surface);
+    const translate = async (sentence: string): Promise<Reading> => {
+      const { translateSentence } = await import('../../../operations/sentence-model.ts');
+      const settings = unwrap(await skeinFile(findProjectRoot(surface.cwd)));
+      return translateSentence(sentence, model, connection, { ...surface, file: settings });
+    };
     const answering = answerSentence(mesh, text, before, send, model === 'none' ? undefined : translate);
     await Promise.allSettled([answering]);
     await gather.idle();

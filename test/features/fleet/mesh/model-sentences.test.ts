@@ -73,7 +73,7 @@ action "${type}" appliesTo { principal: Agent, resource: Resource, context: { in
 
   expect(
     translations(place)
-      .map(({ part }) => part)
+      .map(({ part }) => String(part))
       .toSorted(),
   ).toEqual(['begin', 'denied', 'end']);
   expect(translations(place)).toContainEqual(

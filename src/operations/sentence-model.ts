@@ -3,17 +3,16 @@
  * no data about the mesh. The fleet admits the call, and is charged for it.
  */
 import { randomUUID } from 'node:crypto';
-import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
-import type { FleetConnection } from '../../../features/fleet/index.ts';
-import type { Translation, TranslationRequest } from '../../../features/fleet/mesh/translations.ts';
-import { checkCalls, MODEL_TOOLS } from '../../../features/mesh/natural-language/calls.ts';
-import type { Reading } from '../../../features/mesh/natural-language/grammar.ts';
-import { findProjectRoot } from '../../../platform/index.ts';
-import { ProblemError, unwrap } from '../../../platform/problem.ts';
-import { declaredRates, storedPrices } from '../../../shared/agents/cost/call-tally.ts';
-import { chooseModel, DEFAULT_MODEL_OPTIONS, type Model } from '../../../shared/agents/model/model-config.ts';
-import { askModelOnce, type SingleAnswer } from '../../../shared/agents/model/single-turn.ts';
-import { skeinFile, type Surface } from '../../shared/surface.ts';
+import { errorMessage, SkeinError } from '../core/kernel/index.ts';
+import type { FleetConnection } from '../features/fleet/index.ts';
+import type { Translation, TranslationRequest } from '../features/fleet/mesh/translation-wire.ts';
+import type { SkeinFile } from '../features/run/config/skein-file.ts';
+import { checkCalls, MODEL_TOOLS } from '../features/mesh/natural-language/calls.ts';
+import type { Reading } from '../features/mesh/natural-language/grammar.ts';
+import { ProblemError } from '../platform/problem.ts';
+import { declaredRates, storedPrices } from '../shared/agents/cost/call-tally.ts';
+import { chooseModel, DEFAULT_MODEL_OPTIONS, type Model } from '../shared/agents/model/model-config.ts';
+import { askModelOnce, type SingleAnswer } from '../shared/agents/model/single-turn.ts';
 
 const TIMEOUT_MS = 120_000;
 const CHECK_MS = 1_000;
@@ -29,6 +28,15 @@ const TOOLS = Object.fromEntries(
   Object.entries(MODEL_TOOLS).map(([name, input]) => [name, { says: String(Reflect.get(input, 'description')), input }]),
 );
 
+/** The process of the operator, which makes the call. The two methods return a function that ends the subscription. */
+interface Operator {
+  readonly cwd: string;
+  readonly env: Readonly<Record<string, string | undefined>>;
+  readonly file: SkeinFile;
+  onSignal(listener: () => void): () => void;
+  every(ms: number, listener: () => void): () => void;
+}
+
 type Usage = Extract<TranslationRequest, { readonly do: 'end' }>['usage'];
 
 /** `name` is `PROVIDER/NAME`, or a model agent of `skein.yaml`. The result is never a confirmation. */
@@ -36,20 +44,20 @@ export async function translateSentence(
   text: string,
   name: string,
   connection: FleetConnection,
-  surface: Surface,
+  operator: Operator,
 ): Promise<Reading> {
-  const { model, pricing } = await resolveModel(name, surface);
+  const { model, pricing } = await resolveModel(name, operator);
   const translation: Translation = {
     id: randomUUID(),
-    from: surface.env['USER'] || 'operator',
+    from: operator.env['USER'] || 'operator',
     text,
     pricing,
     prompt: INSTRUCTIONS + JSON.stringify(TOOLS),
     maxOutputTokens: OUTPUT_TOKENS_MAX,
   };
-  const answer = await askUnderFleet(model, translation, connection, surface);
+  const answer = await askUnderFleet(model, translation, connection, operator);
 
-  const key = surface.env[model.keyFrom] ?? '';
+  const key = operator.env[model.keyFrom] ?? '';
   const withoutKey = (message: string): string => (key.length < KEY_LENGTH_MIN ? message : message.replaceAll(key, '[key]'));
   if (!answer.ok || ['length', 'content-filter', 'window', 'error'].includes(answer.finish)) {
     const why = answer.ok ? 'its answer was cut off' : withoutKey(answer.what);
@@ -70,17 +78,17 @@ async function askUnderFleet(
   model: Model,
   translation: Translation,
   connection: FleetConnection,
-  surface: Surface,
+  operator: Operator,
 ): Promise<SingleAnswer> {
   const request = { op: 'translation', translation } as const;
   await connection.request({ ...request, do: 'begin' });
 
   const stopped = new AbortController();
-  const stopListening = surface.onSignal(() => stopped.abort(new SkeinError('cancelled', 'interrupted: nothing was changed')));
-  const stopChecking = surface.every(CHECK_MS, () => {
+  const stopListening = operator.onSignal(() => stopped.abort(new SkeinError('cancelled', 'interrupted: nothing was changed')));
+  const stopChecking = operator.every(CHECK_MS, () => {
     connection.request({ ...request, do: 'check' }, stopped.signal).catch((error: unknown) => stopped.abort(error));
   });
-  const answer = await askModelOnce(model, surface.env[model.keyFrom] ?? '', surface.cwd, {
+  const answer = await askModelOnce(model, operator.env[model.keyFrom] ?? '', operator.cwd, {
     instructions: INSTRUCTIONS,
     text: translation.text,
     tools: TOOLS,
@@ -109,9 +117,9 @@ function reportedUsage(answer: SingleAnswer): Usage {
 
 async function resolveModel(
   name: string,
-  surface: Surface,
+  operator: Operator,
 ): Promise<{ readonly model: Model; readonly pricing: Translation['pricing'] }> {
-  const file = unwrap(await skeinFile(findProjectRoot(surface.cwd)));
+  const { file } = operator;
   const entry = new Map(Object.entries(file.agents ?? {})).get(name);
   const agent = entry !== undefined && 'model' in entry ? entry : undefined;
   if (agent === undefined && !name.includes('/')) {
@@ -119,14 +127,14 @@ async function resolveModel(
     throw new ProblemError({ kind: 'usage', what, next: 'skein help mesh' });
   }
 
-  const baseUrl = agent?.baseUrl ?? (surface.env['SKEIN_MODEL_BASE_URL'] || null);
+  const baseUrl = agent?.baseUrl ?? (operator.env['SKEIN_MODEL_BASE_URL'] || null);
   const options = {
     ...DEFAULT_MODEL_OPTIONS,
     baseUrl,
     apiKeyEnv: agent?.apiKeyEnv ?? null,
     ...(agent?.request && { request: agent.request }),
   };
-  const chosen = chooseModel(name, `model:${(agent?.model ?? name).replace(/^model:/, '')}`, options, surface);
+  const chosen = chooseModel(name, `model:${(agent?.model ?? name).replace(/^model:/, '')}`, options, operator);
   if (!chosen.ok) {
     const next = chosen.next.replace('--agent model:', '--model ').replace('example model:', 'example ');
     throw new ProblemError({
