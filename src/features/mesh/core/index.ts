@@ -17,4 +17,4 @@ export type { ConflictType } from './conflicts.ts';
 export type { STRATEGY } from './conflicts.ts';
 export { FUNCTION_MS_MAX } from './members/fan-out.ts';
 export type { conflictPriority, RESOLVE_WITHIN_MS } from './conflicts.ts';
-export type { DRIFT_PPM } from './clock-bound.ts';
+export type { ClockBound, DRIFT_PPM } from './clock-bound.ts';
