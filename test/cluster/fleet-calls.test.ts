@@ -51,7 +51,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a call between fleets', 
     const dear = await cluster.open(crew('a-dear', 5));
     await cluster.open(crew('b-cheap', 1));
     const monitor = fleet({ name: 'monitor', agents: [watch] });
-    const { until: bind } = FleetCalls.prototype;
+    const bind = Reflect.get(FleetCalls.prototype, 'until');
     const spy = vi.spyOn(FleetCalls.prototype, 'until').mockImplementation(function (signal) {
       return { ...bind.call(this, signal), holdsBids: () => false };
     });

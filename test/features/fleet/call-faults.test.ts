@@ -17,7 +17,7 @@ const REFUSED = { error: { code: 'call-refused', message: 'not mine', retryable:
 
 /** Each bank notes the message that has charged an order, so a step that a restart repeats counts once. */
 function defineBanks() {
-  const charges = new Set();
+  const charges = new Set<string>();
   const bank = (name) => {
     const charge = (n, ctx) => (charges.add(`${n} ${name} ${ctx.message.id}`), name);
     return fleet({ name, agents: [agent('teller', { offers: [Charge], maxAttempts: 100 }, charge)] });
@@ -27,7 +27,7 @@ function defineBanks() {
 
 /** Puts `intercept` between the fleets. Its `deliver` passes the request on. */
 function interceptRequests(intercept) {
-  const { exchange } = DirectoryPeers.prototype;
+  const exchange = Reflect.get(DirectoryPeers.prototype, 'exchange');
   const spy = vi.spyOn(DirectoryPeers.prototype, 'exchange').mockImplementation(function (name, request, signal) {
     return intercept(name, request, () => exchange.call(this, name, request, signal));
   });
@@ -70,15 +70,15 @@ test.for(Array.from({ length: scaled(1, 20) }, (_, index) => `${SEED}/${index}`)
     }
     const answers = await Promise.all(ids.map((id) => apps[0].result(id)));
     await Promise.all(apps.map((app) => app.settled()));
-    expect(charged()).toEqual(answers.map((name, n) => `${n} ${name}`).toSorted());
+    expect(charged()).toEqual(answers.map((name, n) => `${n} ${String(name)}`).toSorted());
     expect(new Set(answers).size).toBe(3);
   },
 );
 
 test('another fleet takes over after a refusal, and from a winner that stopped before the call was sent', async () => {
   const { apps, charged } = await openAll();
-  const sent = [];
-  const probed = [];
+  const sent: string[] = [];
+  const probed: string[] = [];
   interceptRequests(async (name, request, deliver) => {
     if (request.op === 'bid' && request.request === undefined) probed.push(name);
     if (name === probed[0]) return null;
@@ -86,7 +86,7 @@ test('another fleet takes over after a refusal, and from a winner that stopped b
   });
   const winner = await apps[0].call(Order, 1);
   expect([probed[0], ...sent].toSorted()).toEqual(['a', 'b', 'c']);
-  expect(charged()).toEqual([`1 ${winner}`]);
+  expect(charged()).toEqual([`1 ${String(winner)}`]);
 });
 
 test('a refusal after a send without an answer fails the call, because that fleet may have run it', async () => {

@@ -1,5 +1,6 @@
 /** How a fleet finds and reaches the other fleets of its state directory or database. */
 import type { FleetAnswer, FleetRequest } from '../client/wire.ts';
+import type { Answered } from './remote-calls.ts';
 
 export interface Peers {
   /** Where they are, for errors. */
@@ -36,10 +37,4 @@ export interface Award {
   readonly user?: string;
   /** The fleets that bid, best first. Absent if no other fleet offers the contract. */
   readonly bids?: readonly { readonly fleet: string; readonly usd: number }[];
-}
-
-export interface Answered {
-  readonly result: unknown;
-  /** Who answered, for the ledger. */
-  readonly by: string;
 }

@@ -6,7 +6,6 @@ import { type Contract, type DataOf, defineContract, isContract, Type } from '..
 import { CALL_AGENT } from '../engine/core/plan.ts';
 import { agent } from '../engine/definition/agent.ts';
 import type { Agent, AgentContext } from '../engine/index.ts';
-import type { Answered } from './peers.ts';
 import { parseGivenData } from '../engine/storage/data-hash.ts';
 import { withWork } from '../engine/execution/work-ids.ts';
 
@@ -19,6 +18,12 @@ export interface RemoteCalls {
   call(type: string, data: unknown, caller: RemoteCaller): Promise<Answered>;
   /** Whether bids choose the callee of a call that is made now. Default: false. */
   holdsBids?(): boolean;
+}
+
+export interface Answered {
+  readonly result: unknown;
+  /** Who answered, for the ledger. */
+  readonly by: string;
 }
 
 export interface RemoteCaller {

@@ -11,7 +11,7 @@ export interface Callee {
   readonly stopping: AbortSignal;
 }
 
-export async function bidForCall(callee: Callee, { id, type, request }: FleetRequest<'bid'>): Promise<FleetBid> {
+export async function bidForCall(callee: Callee, { id, type, request }: Omit<FleetRequest<'bid'>, 'op'>): Promise<FleetBid> {
   refuseIfRetiring(callee);
   const { definition, services } = callee;
   const accepted = accept(definition, type, request);

@@ -12,7 +12,7 @@ import type { FleetDefinition } from '../types.ts';
 
 const FILE = 'offers.json';
 
-export interface FleetOffers {
+interface FleetOffers {
   readonly name: string;
   readonly offers: readonly string[];
 }

@@ -14,8 +14,8 @@ import { runServices } from '../engine/execution/context-services.ts';
 import { NonRetryableError } from '../engine/index.ts';
 import { chooseFleet, requestBid } from '../calls/choose-fleet.ts';
 import { PeerRequests, RETRY_MS, throwIfFinal } from '../calls/peer-requests.ts';
-import type { Answered, Award, Peers } from '../calls/peers.ts';
-import type { RemoteCaller, RemoteCalls } from '../calls/remote-calls.ts';
+import type { Award, Peers } from '../calls/peers.ts';
+import type { Answered, RemoteCaller, RemoteCalls } from '../calls/remote-calls.ts';
 import { type FleetResult, REFUSED, RETIRING, type SendRequest } from '../client/wire.ts';
 import { shardName } from '../names.ts';
 

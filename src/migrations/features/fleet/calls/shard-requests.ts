@@ -10,7 +10,8 @@ import { Dedupe, KEYS_STATE_TABLE, parseReply } from '../../../../core/host/dedu
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { StoredWrite, StoreQuery } from '../../../../core/ports/index.ts';
 import { type Envelope, messageIdentityKey } from '../../../../core/protocol/index.ts';
-import type { Answered, Award } from '../../../../features/fleet/calls/peers.ts';
+import type { Answered } from '../../../../features/fleet/calls/remote-calls.ts';
+import type { Award } from '../../../../features/fleet/calls/peers.ts';
 import { NonRetryableError } from '../../../../features/fleet/engine/index.ts';
 import { shardName } from '../../../../features/fleet/names.ts';
 import { hostAddress, hostId } from '../../../../platform/host-address.ts';

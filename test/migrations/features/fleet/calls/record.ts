@@ -23,10 +23,11 @@ async function serve() {
   };
   const { desk, pricing, Order } = defineFleets(await import(entryPoint), onQuote);
   const app = await (role === 'desk' ? desk : pricing()).open({ home: childHome });
-  process.on('message', async ({ item, who = 'ann', signal }) => {
+  const obey = async ({ item, who = 'ann', signal }) => {
     if (signal !== undefined) await app.signal(signal, 'go', true);
     else process.send({ item, id: (await app.send(Order, { item, who })).id });
-  });
+  };
+  process.on('message', (order) => void obey(order));
   process.send('ready');
 }
 
