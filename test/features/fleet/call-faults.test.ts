@@ -85,7 +85,7 @@ test('another fleet takes over after a refusal, and from a winner that stopped b
     return request.op === 'send' && sent.push(name) === 1 ? REFUSED : deliver();
   });
   const winner = await apps[0].call(Order, 1);
-  expect([probed[0], ...sent].toSorted()).toEqual(['a', 'b', 'c']);
+  expect(probed.slice(0, 1).concat(sent).toSorted()).toEqual(['a', 'b', 'c']);
   expect(charged()).toEqual([`1 ${String(winner)}`]);
 });
 
