@@ -68,7 +68,7 @@ export async function readFleetShards(
       async (deployment) => {
         const { flows, unreadable: problems } = await deployment.flows();
         const isCluster = deployment.kind === 'postgres';
-        if (isCluster) unreadable.push(...problems.map((detail) => ({ path: 'the cluster', detail })));
+        unreadable.push(...problems.map((detail) => ({ path: isCluster ? 'the cluster' : location.home, detail })));
         // Read a clustered fleet only from the cluster, and any other fleet only from the state directory. A clustered fleet may
         // have left a local store of the same name.
         for (const { name } of flows) {

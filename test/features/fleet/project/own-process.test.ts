@@ -34,6 +34,7 @@ test(
     const alert = async (job) => (await documentOf(project, `skein send alert '"${job}"' --fleet monitor --wait`)).result;
 
     expect(await alert('disk')).toEqual(['cheap', 'disk', 'agent:monitor/watch']);
+    expect((await documentOf(project, 'skein shards')).unreadable).toHaveLength(3); // their keys are not set here
     await cheap.stop('SIGKILL');
     expect(await alert('cpu')).toEqual(['dear', 'cpu', 'agent:monitor/watch']);
   },
