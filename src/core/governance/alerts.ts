@@ -231,6 +231,15 @@ export const ALERT_RULES: readonly AlertRule[] = [
     intervals: 1,
     says: 'an actor threw an error and was reloaded from its stored state (failures: {value})',
   },
+  {
+    name: 'mesh-conflicts',
+    severity: 'ticket',
+    metric: 'skein_mesh_escalated_conflicts',
+    of: 'value',
+    above: 0,
+    intervals: 1,
+    says: 'conflicts of members need a person ({value} open): see skein mesh conflicts --open',
+  },
 ];
 
 export interface Alert {

@@ -85,6 +85,7 @@ export const METRIC_HELP: Readonly<Record<string, string>> = {
   memory_withheld_logs: 'Scopes in which a peer reports operations that it has not sent',
   mesh_actions_total: 'Coordinated actions, by decision',
   mesh_commits_outside_window_total: 'Members that acted outside the time window',
+  mesh_escalated_conflicts: 'Open conflicts of members that wait for a person',
   mesh_conflicts_total: 'Conflicts of members, by event: reported, contradicted, escalated or resolved',
   mesh_member_outcomes_total: 'Outcomes of the members in coordinated actions',
   metrics_beyond_total: 'Sum of the counters beyond the limit on series',

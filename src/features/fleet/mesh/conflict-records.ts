@@ -13,7 +13,7 @@ export interface ConflictNode extends Pick<Sector, 'clock' | 'guard' | 'keys' | 
   readonly telemetry: Telemetry;
   act(request: ActRequest, local: boolean): Promise<ActResult>;
   status(summaries: boolean): Promise<MeshHealth>;
-  change(how: 'heal', names: readonly string[]): Promise<string[]>;
+  change(how: 'heal', names: readonly string[] | undefined): Promise<string[]>;
   updateConflicts(conflicts: readonly MemberConflict[], isResolved: boolean): void;
 }
 
@@ -45,4 +45,17 @@ export async function resolveByHand(node: ConflictNode, member: string, note: st
   }
   await recordConflicts(node, 'resolved', [conflict], `an operator: ${note}`);
   await node.change('heal', [member]);
+}
+
+/** Implements `FleetMesh.heal`, which also ends the conflicts of the members that it releases. */
+export async function healByHand(node: ConflictNode, members: readonly string[] | undefined): Promise<string[]> {
+  const { conflicts } = await node.status(false);
+  const healed = await node.change('heal', members);
+
+  const released = new Set(healed);
+  const ended = conflicts.filter(({ member }) => released.has(member));
+  for (const group of Map.groupBy(ended, ({ type, operation }) => `${type} ${operation}`).values()) {
+    await recordConflicts(node, 'resolved', group, 'an operator, with heal');
+  }
+  return healed;
 }

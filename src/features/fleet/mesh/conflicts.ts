@@ -75,6 +75,11 @@ export class Conflicts {
     clearTimeout(this.#timer);
   }
 
+  *gauges(): Iterable<readonly [name: string, value: number]> {
+    if (this.#isStopped) return;
+    yield ['skein_mesh_escalated_conflicts', this.#unfrozen().filter(({ escalatedAt }) => escalatedAt !== undefined).length];
+  }
+
   async #check(): Promise<void> {
     this.#timer = undefined;
     if (this.#unfrozen().length + this.#questions.size === 0) return;

@@ -90,7 +90,7 @@ export function formatIncident({ kind, name, members, conflict, by }: Incident):
     missed: `${who} missed an action`,
     unknown: `${who} did not report the outcome of an action`,
     unreachable: `${name} was unreachable during an action`,
-    'no-quorum': `the action ${name} missed its quorum; ${members} did not commit`,
+    'no-quorum': `the action ${name} missed its quorum or exceeded a limit of it; ${members} did not commit`,
     outage: `${name} went down`,
     recovered: `${name} is back`,
   };

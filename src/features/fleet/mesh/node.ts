@@ -21,6 +21,7 @@ import {
   InvalidOptionError,
 } from '../../../core/kernel/index.ts';
 import type { Telemetry } from '../../../core/ports/index.ts';
+import type { Metrics } from '../../../runtime/embedded/metrics.ts';
 import type * as protocol from '../../mesh/core/index.ts';
 import { Coordinator, meshHealth } from '../../mesh/core/index.ts';
 import type { KeyRegistry } from '../keys/registry.ts';
@@ -62,7 +63,7 @@ export interface MeshNodeOptions extends ConflictOptions {
   /** The connection to the rest of the cluster. Absent in an embedded fleet. */
   readonly link?: MeshLink | undefined;
   readonly clock?: MeshClock | undefined;
-  readonly telemetry: Telemetry;
+  readonly telemetry: Metrics;
   readonly checkMemberToken: CheckMemberToken;
 }
 
@@ -169,6 +170,7 @@ export class MeshNode implements Sector {
     });
     this.telemetry = options.telemetry;
     this.#conflicts = new Conflicts(this, this.#coordinator, options);
+    options.telemetry.gauges(() => this.#conflicts.gauges());
     this.#contradictions = new Contradictions(this, `sector/${link?.node ?? 'local'}`, (conflict) => {
       const quarantine = { name: conflict.member, reason: conflict.detail, conflict };
       this.#driver.handle({ type: 'isolate', ...quarantine });

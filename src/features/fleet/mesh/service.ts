@@ -153,7 +153,8 @@ export class MeshService implements HandlerMesh {
       return (await import('./conflict-records.ts')).resolveByHand(node, incoming.member, incoming.note);
     }
     if (incoming.do === 'status') return node.status();
-    if (incoming.do === 'heal' || incoming.do === 'quarantine') return node.change(incoming.do, incoming.members);
+    if (incoming.do === 'heal') return (await import('./conflict-records.ts')).healByHand(node, incoming.members);
+    if (incoming.do === 'quarantine') return node.change(incoming.do, incoming.members);
     if (incoming.do === 'cancel') {
       this.#admitting.get(incoming.id)?.abort(new CancelledError('the action was cancelled before it started'));
       return node.cancel(incoming.id);

@@ -126,6 +126,17 @@ describe('an open conflict', { timeout: 120_000 }, () => {
     expect((await terminalCommand(app.home, 'mesh', 'incidents')).out).toContain('resolved by oncall');
   });
 
+  it('shows in skein status once it is escalated, and ends with a record when its member is healed', async () => {
+    const app = await open(edge(gateway(repairable('gateway.2').handlers, [Switch]), person('oncall')));
+    const status = async () => (await terminalCommand(app.home, 'status')).out;
+    await app.mesh.act(Switch, { version: 1 }, ANY);
+    await expect.poll(status, { interval: 1000, timeout: 60_000 }).toContain('conflicts of members need a person (1 open)');
+
+    await app.mesh.heal(['gateway.2']);
+    expect((await terminalCommand(app.home, 'mesh', 'conflicts')).out).toContain('resolved by an operator');
+    await expect.poll(() => app.metrics(), PATIENT).toMatch(/skein_mesh_escalated_conflicts\S* 0/);
+  });
+
   it('ends with skein mesh resolve, which withdraws the question', async () => {
     const app = await open(edge(gateway(repairable('gateway.2').handlers, [Switch]), person('oncall')));
     const api = await serve(app);
