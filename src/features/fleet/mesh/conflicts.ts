@@ -231,7 +231,7 @@ export class Conflicts {
   }
 }
 
-function causeKey({ type, operation, heldBy = '' }: MemberConflict): string {
+function causeKey({ type, operation, heldBy }: MemberConflict): string {
   return `${type} ${heldBy ?? ''} ${operation}`;
 }
 
