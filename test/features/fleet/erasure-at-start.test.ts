@@ -23,7 +23,7 @@ test('a starting node repeats an interrupted erasure, but not one that begins wh
       return new Promise(() => {});
     },
   };
-  const node = { home, database: { query: async () => [] }, nodes: async () => [], serve() {} };
+  const node = { home, database: { query: async () => [] }, nodes: async () => [], serve() {}, monitor() {} };
   const guard = { waitUntil() {}, confirmRegion() {}, copy: { noteMissed() {} } };
   const users = startUsers(node, { name: 'shop', agents: [] }, { users: () => [partition] }, guard, {
     memories: [],
