@@ -5,7 +5,7 @@ import { runProgram } from './run.ts';
 import { OPENERS } from './subjects.ts';
 
 /** These, or some of their methods, reject an argument of the wrong type with a plain `TypeError` that does not name it. */
-const UNTYPED_REJECTIONS = new Set('readCard forgetMemory Desk'.split(' '));
+const UNTYPED_REJECTIONS = new Set('readCard forgetMemory'.split(' '));
 
 function expectSurvived({ calls, crashes, broken }: Report) {
   expect(calls).toBeGreaterThan(5);

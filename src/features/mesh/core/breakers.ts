@@ -5,7 +5,7 @@
  * The breakers use failure rates over a sliding window, because plain counts never fall. Agents that are known to be down are not
  * counted as failures. Otherwise one dead agent in a hundred would eventually open every cluster's breaker.
  */
-import { type BreakerRules, type CircuitBreaker } from '../../../core/structures/index.ts';
+import type { BreakerRules, CircuitBreaker } from '../../../core/structures/index.ts';
 
 /**
  * After 30 s, an open breaker becomes half-open: it admits a few trial calls (probes), and evaluates them for 60 s. If it opens

@@ -99,8 +99,9 @@ async function selectSources(
 
   const { hasFleet } = await import('../../../surfaces/cli/mesh/members.ts');
   if (stores.size > 0 && (await hasFleet(flags, surface))) {
-    for (const name of stores.keys())
+    for (const name of stores.keys()) {
       surface.stderr.write(`note: for those of the standalone mesh: skein mesh ${command} ${name}\n`);
+    }
     return [];
   }
   return [...stores].map(([name, path]) => [name, readMeshStore(path)]);
