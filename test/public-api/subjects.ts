@@ -276,4 +276,3 @@ export const FUNCTIONS: Readonly<Record<string, () => Example>> = {
 };
 
 export const UNKNOWN_CALL: Example = [null, null, null];
-export const INERT_CALL: Example = [guarded(null), guarded(null), guarded(null)];
