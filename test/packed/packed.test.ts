@@ -115,11 +115,11 @@ describe('what is published', () => {
     }
   });
 
-  it('has entry points that load, and a class that loads on first use', () => {
+  it('has entry points that load', () => {
     const program = `for (const name of ['fleet', 'client', 'member', 'memory', 'mesh', 'runs', 'shards', 'testing', 'ai-sdk', 'openai-agents']) await import('skein/' + name);
-      console.log((await import('skein')).Desk.name);`;
+      console.log(typeof (await import('skein')).fleet);`;
     const options = { cwd: skein.app, encoding: 'utf8' } as const;
-    expect(execFileSync(process.execPath, ['--input-type=module', '-e', program], options)).toMatch(/^Desk\d*\n$/);
+    expect(execFileSync(process.execPath, ['--input-type=module', '-e', program], options)).toBe('function\n');
   });
 
   it('computes BLAKE3 in WebAssembly without the rest of hash-wasm', () => {

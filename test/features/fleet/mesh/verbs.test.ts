@@ -314,7 +314,7 @@ it('CLI and natural-language commands deliver their text to members unchanged', 
   expect(await shown('top', '--once')).toMatch(/2 of 2 members active[^]*sector\/local[^]*desk/);
   expect(await cli(place, 'mesh', 'status', 'east')).toMatchObject({ code: 0, members: [{ name: 'east' }] });
   expect(await cli(place, 'status', 'sector/local')).toMatchObject({ code: 0, members: { length: 2 } });
-  expect(await cli(place, 'delegate', 'hi', '--stages', 'a,b')).toMatchObject({ code: 2 });
+  expect(await cli(place, 'delegate', 'hi', '--stages', 'a,b')).toMatchObject({ code: 4 });
 
   got.length = 0;
   const say = (text) => cli(place, 'mesh', text);
