@@ -72,7 +72,8 @@ test('conflicts, incidents and the report describe a fleet, also after a conflic
   expect(page).toContain('&lt;b&gt;too new');
 
   await app.mesh.heal();
-  expect(await report('conflicts')).toMatchObject({ open: [], log: [{ name: 'gateway.2' }] });
+  const log = ['resolved', 'conflict'].map((kind) => ({ kind, name: 'gateway.2' }));
+  expect(await report('conflicts')).toMatchObject({ open: [], log });
 }, 90_000);
 
 test('a fleet without agents acts through the members that join it', async () => {
