@@ -18,8 +18,6 @@ import {
 } from '../../operations/ledger/mesh-records.ts';
 
 const HOUR_MS = 3_600_000;
-/** Nothing can finish a job, so `skein status` mentions it only for this long after its deadline. */
-const JOB_NOTICE_MS = 30 * 24 * HOUR_MS;
 
 type Command = 'conflicts' | 'incidents';
 
@@ -53,22 +51,6 @@ export async function printStandaloneMesh(
   const meshes = listings.map(({ name, data }) => ({ name, ...data }));
   printFindings(command, { fleet: null, says, data: { meshes } }, surface, wantsJson(surface, flags.on('json')));
   return true;
-}
-
-/** Tells the operator on standard error of the jobs that will never finish. */
-export function noteUnfinishedJobs(flags: Parsed, surface: Surface): void {
-  for (const [name, path] of findStores(flags, surface)) {
-    try {
-      const { jobs } = readMeshStore(path);
-      const open = jobs.filter((job) => job.ended_at === null && surface.now() < job.answer_by + JOB_NOTICE_MS);
-      if (open.length === 0) continue;
-      const what = `the standalone ${name} left ${plural(open.length, 'job')} unfinished`;
-      surface.stderr.write(`note: ${what}, which nothing will continue: skein mesh incidents ${name}\n`);
-    } catch (error) {
-      if (!(error instanceof ProblemError)) throw error;
-      surface.stderr.write(`note: the standalone ${name} cannot be read: skein verify ${name}\n`);
-    }
-  }
 }
 
 /** Such a file has no ledger and nothing that could run, so it is read in place. */

@@ -2,7 +2,7 @@
  * `skein status`: shows a run with its tasks, processes, disk use and cost, followed by the other hosts of the state directory.
  * For a mesh or a cluster, it shows their status instead. Only `--dismiss-loss` changes anything.
  */
-import { noteUnfinishedJobs } from '../../../../migrations/surfaces/cli/standalone-mesh.ts';
+import { noteUnfinishedJobs } from '../../../../migrations/surfaces/cli/unfinished-mesh-jobs.ts';
 import { namesMesh } from '../../../../operations/mesh-targets.ts';
 import { hostTarget } from '../../../../operations/targets.ts';
 import { ProblemError } from '../../../../platform/problem.ts';
@@ -15,7 +15,7 @@ export async function statusCommand(flags: Parsed, surface: Surface): Promise<Ex
   const [word] = flags.words;
   if (flags.on('dismiss-loss')) return dismissLoss(flags, surface);
   if (namesMesh(word)) return (await import('../../mesh/members.ts')).listMembers(flags, surface, word);
-  if (word === undefined) noteUnfinishedJobs(flags, surface);
+  if (word === undefined) await noteUnfinishedJobs(flags, surface);
   return operate(flags, surface, hostTarget(word ?? null), async (deployment): Promise<Reply> => {
     const status = await deployment.status(word ?? null);
     const { spendingLines, statusSpending } = await import('../../home/spending.ts');
