@@ -1,7 +1,7 @@
 /** The data of standalone shards, and of the shards of embedded fleets, as 0.7.0 stored it with `record.ts`. */
 import { cpSync, existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import * as skein from '../../../../src/entry/index.ts';
 import { entity, Health, shard } from '../../../../src/entry/shards.ts';
 import { changeShardStore, readShardStores, recordWrite } from '../../../../src/migrations/features/fleet/shards/shard-stores.ts';
@@ -86,7 +86,7 @@ describe('the state directory of killed standalone shards', { timeout: 180_000 }
     await expectVerified(place);
   });
 
-  it('repeats nothing after a crash between storing the data and marking it', async () => {
+  it.for([0, 3])('repeats nothing %d days after a crash between storing the data and marking it', async (days) => {
     const place = storedShards();
     const before = storedShards();
     const first = await openOps(place);
@@ -99,12 +99,17 @@ describe('the state directory of killed standalone shards', { timeout: 180_000 }
       cpSync(join(before.home, path), join(place.home, path), { recursive: true });
     }
 
+    vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + days * 86_400_000, shouldAdvanceTime: true });
+    onTestFinished(() => void vi.useRealTimers());
     place.warnings.length = 0;
     const second = await openOps(place);
     await second.app.settled();
     expect(place.warnings.join()).toContain('it took 3 open requests');
     expect(await second.read('queue')).toEqual({ status: 'draining' });
-    expect(await second.app.deadLetters()).toHaveLength(LETTERS);
+    const letters = await second.app.deadLetters();
+    // Once the fleet has forgotten that it applied an entity's values, it asks before it replaces them.
+    const questions = days === 0 ? [] : withDetail(letters, 'the fleet has its own');
+    expect(letters).toHaveLength(LETTERS + questions.length);
   });
 
   it('keeps what no fleet defines, says what is missing, and moves it once that exists', async () => {

@@ -53,6 +53,14 @@ export function markMoved({ commit }: ClosedStore, request: OpenRequest, fleet: 
   );
 }
 
+export function withdrawRetry({ commit }: ClosedStore, { retry: _retry, ...letter }: DeadLetter): Promise<void> {
+  const writes = [
+    recordWrite(HOST_ACTOR, DEAD_TABLE, letter.key, letter),
+    recordWrite(HOST_ACTOR, DEAD_MARK_TABLE, letter.key, null),
+  ];
+  return commit(writes, []);
+}
+
 export async function storeLetter({ commit }: ClosedStore, request: OpenRequest, detail: string): Promise<void> {
   const { id, store, record } = request;
   // Another fleet may have dealt with it since it was read.

@@ -3,7 +3,8 @@
  * entities of the kinds that it defines, and the open requests for the contracts that it offers, as dead letters.
  *
  * Everything is sent as an ordinary input, and is marked in the shards' stores only after the fleet has stored it. An input's
- * idempotency key derives from the old data, so a migration that is killed in between sends duplicates, which the fleet drops.
+ * idempotency key derives from the old data, so a migration that is killed in between sends nothing twice. A fleet forgets a key
+ * after a day, so the key is also an attribute, by which the dead letter is found.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { canonicalJson, errorMessage, type Json, sha256Hex } from '../../../../core/kernel/index.ts';
@@ -18,7 +19,7 @@ import { hostId } from '../../../../platform/host-address.ts';
 import { userOfCaller } from '../calls/shard-callers.ts';
 import { MIGRATED_ATTRIBUTE } from '../engine/core/migrated-inputs.ts';
 import { settleShardStores } from './leftovers.ts';
-import { findOpenRequests, markMoved, type OpenRequest, storeLetter } from './open-requests.ts';
+import { findOpenRequests, markMoved, type OpenRequest, storeLetter, withdrawRetry } from './open-requests.ts';
 import { type MergedEntity, mergeEntities } from './replicated-entities.ts';
 import {
   capabilityName,
@@ -38,11 +39,12 @@ const BUSY_POLLS = 15;
 const POLL_MS = 200;
 const NOTE_CHARS_MAX = 256;
 const IDS_SHOWN = 3;
+const KEY_ATTRIBUTE = 'skein.migration-key';
 
 export interface OpeningFleet {
   readonly definition: FleetDefinition;
   readonly home: string;
-  readonly flow: Pick<Flow, 'send'>;
+  readonly flow: Pick<Flow, 'send' | 'find'>;
   readonly states: Pick<ShardProbe, 'readState'>;
   readonly warn: (detail: string) => void;
 }
@@ -186,7 +188,7 @@ async function sendEntity(migration: Migration, Delta: Contract, { id, values, r
   const publish = (changes: Json, note: string | null): Promise<unknown> => {
     const data = { entity: id, changes };
     const key = `standalone/${sha256Hex(canonicalJson([Delta.type, data]))}`;
-    return flow.send(Delta, data, { key, ...(note !== null && alreadyExpired(note)) });
+    return sendOnce(flow, Delta, data, { key }, note);
   };
   const keeper = definition.agents.find(({ offers }) => offers.some(({ type }) => type === Delta.type))!;
   const exists = (await states.readState(keeper.plan, id)) !== null;
@@ -246,7 +248,10 @@ async function sendRequest(
     const user = userOfCaller(caller);
     // A fleet that served this request has stored it under the same key, and so does not get it twice.
     const options = { key: `shard/${id}`, onConflict: 'first', ...(user !== undefined && { user }) } as const;
-    await migration.flow.send(contract, data, { ...options, ...(letter?.retry !== true && alreadyExpired(note)) });
+    const isRetried = letter?.retry === true;
+    // If the migration is killed after the send, the next one must not run the request again.
+    if (isRetried) await changeShardStore(migration.home, store, (closed) => withdrawRetry(closed, letter));
+    await sendOnce(migration.flow, contract, data, options, isRetried ? null : note);
     const owner = namedUser(contract, data) ?? user;
     return { user: owner === undefined ? undefined : userHash(owner) };
   } catch (error) {
@@ -254,7 +259,25 @@ async function sendRequest(
   }
 }
 
-/** A message that has expired becomes a dead letter before any handler starts, also on a node of the previous release. */
-function alreadyExpired(note: string): SendOptions {
-  return { expiresAt: 0, attributes: { [MIGRATED_ATTRIBUTE]: note.slice(0, NOTE_CHARS_MAX) } };
+/**
+ * With a `note`, the message has already expired. It then becomes a dead letter before any handler starts, also on a node of the
+ * previous release.
+ */
+async function sendOnce(
+  flow: OpeningFleet['flow'],
+  contract: Contract,
+  data: unknown,
+  options: SendOptions & { readonly key: string },
+  note: string | null,
+): Promise<void> {
+  const identity = { [KEY_ATTRIBUTE]: options.key };
+  const { messages } = await flow.find({ attributes: identity });
+  if (messages.length > 0) return;
+
+  if (note === null) {
+    await flow.send(contract, data, { ...options, attributes: identity });
+  } else {
+    const attributes = { ...identity, [MIGRATED_ATTRIBUTE]: note.slice(0, NOTE_CHARS_MAX) };
+    await flow.send(contract, data, { ...options, expiresAt: 0, attributes });
+  }
 }
