@@ -29,6 +29,8 @@ export interface FleetShardReading {
   readonly isRetired: boolean;
   /** The contract type with which it is retired. Absent if the code of its fleet cannot do that. */
   readonly command?: string;
+  /** A node of the previous release, which would still give requests to a shard that has retired. */
+  readonly earlierNode?: string;
   /** The number of its unfinished messages. */
   readonly activeTasks: number;
   readonly completed: number;
@@ -106,6 +108,8 @@ async function readShardsInFleet(deployment: Deployment, fleet: string): Promise
     deployment.halts.active(),
     readInstances(stored.source),
   ]);
+  const earlier =
+    overview.cluster && (await import('../features/fleet/cluster/format.ts')).findEarlierNode(overview.cluster.nodes);
   return stored.outline.agents.flatMap(({ name, shard, offers = [], scopes = [] }) => {
     const status = overview.status.agents.find((one) => one.name === name);
     if (shard === undefined || status === undefined) return [];
@@ -146,6 +150,7 @@ async function readShardsInFleet(deployment: Deployment, fleet: string): Promise
       offers,
       isRetired,
       ...(command !== undefined && { command }),
+      ...(earlier && { earlierNode: earlier.name }),
       activeTasks,
       completed,
       failed,

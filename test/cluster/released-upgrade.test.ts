@@ -44,6 +44,12 @@ const FLEET = `import { hash } from 'node:crypto';
     sources: [{ contract: Order, nats: process.env.SKEIN_NATS, subject: 'orders' }],
   });`;
 
+const SHARD_FLEET = `import { agent, defineContract, fleet, person, Type } from 'skein/fleet';
+  import { shard } from 'skein/shards';
+  export const Switch = defineContract('switch', Type.Object({}));
+  const planner = shard('planner', { offers: [defineContract('plan', Type.Object({}))] }, () => ({}));
+  export default fleet({ name: 'shop', agents: [planner, person('duty'), agent('gateway', { actions: [Switch] }, { commit() {} })] });`;
+
 const MEMBER = `import { connectMember } from 'skein/member';
   const [name, token, ...url] = process.argv.slice(2);
   const member = await connectMember({
@@ -100,6 +106,34 @@ function linkRelease(cluster) {
 
 describe.skipIf(!hasCluster || released === undefined)('with SKEIN_TEST_RELEASED, PostgreSQL and NATS', () => {
   const servers = useCluster({ ownServers: true });
+
+  it('refuses what a node of the previous release would ignore, until that node has gone', { timeout: 300_000 }, async () => {
+    const cluster = await servers.create({ partitions: 2, leaseMs: 20_000 });
+    const cli = [linkRelease(cluster)];
+    const earlier = await cluster.up(cluster.write('old/fleet.mjs', SHARD_FLEET), { node: 'a', cli });
+    const { default: definition, Switch } = await import(cluster.write('fleet.mjs', SHARD_FLEET));
+    const app = await cluster.open(definition, { node: 'b' });
+    await cluster.balanced(2);
+    const retire = () => cluster.skein(['shards', 'retire', 'planner', '--store', cluster.store, '--nats', cluster.nats]);
+    const requests = [
+      () => app.mesh.act(Switch, {}, { conflictMax: 0 }),
+      () => app.mesh.act(Switch, {}, { transitMax: 0 }),
+      () => app.mesh.act(Switch, {}, { weight: 1 }),
+      () => app.mesh.exclude('A', 'plan'),
+      () => app.mesh.calibrate(),
+      () => app.mesh.setOnCall('duty', { hours: '9-17', timeZone: 'UTC' }),
+    ];
+
+    for (const request of requests) await expect(request()).rejects.toThrow('the node a would ignore');
+    const refused = await retire();
+    expect(refused.stdout + refused.stderr).toContain('the node a would ignore');
+
+    await earlier.kill();
+    await cluster.balanced(1);
+    await until(() => requests[3]().catch(() => null));
+    for (const request of requests) await request();
+    expect(await retire()).toMatchObject({ code: 0 });
+  });
 
   it('a rolling upgrade under load loses and doubles nothing, and keeps its members', { timeout: 900_000 }, async () => {
     const cluster = await servers.create({ partitions: 6, leaseMs: 20_000 });

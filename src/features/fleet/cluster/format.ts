@@ -6,6 +6,7 @@
 import { enableFeatures, migrateFeatures } from '../../../migrations/features/fleet/cluster/features.ts';
 import { migrateRoutes } from '../../../migrations/features/fleet/cluster/nats-only.ts';
 import { type Database, migrate, type Queryable } from '../../../runtime/postgres/index.ts';
+import { isLive } from './roster.ts';
 import type { NodeInfo } from './types.ts';
 
 /** Add one in each release that changes what nodes store or send. It must still write what the format before can read. */
@@ -38,6 +39,11 @@ export async function migrateFormat(database: Database): Promise<void> {
 
 export function isOutdated({ format }: Pick<NodeInfo, 'format'>): boolean {
   return format < PEER_FORMAT_MIN;
+}
+
+/** A live node of the previous release. While there is one, nothing may start that it would ignore or misread. */
+export function findEarlierNode(nodes: readonly NodeInfo[]): NodeInfo | undefined {
+  return nodes.find((node) => isLive(node) && node.format < FORMAT);
 }
 
 export function describeOutdated({ name, pid, machine }: Pick<NodeInfo, 'name' | 'pid' | 'machine'>): string {

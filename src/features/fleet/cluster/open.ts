@@ -35,7 +35,7 @@ import { answerClient } from './answer-client.ts';
 import { connectCluster } from './client.ts';
 import { type NodeControl, startControl } from './control/start.ts';
 import { refuseEmbeddedFleet } from './embedded-fleet.ts';
-import { FORMAT } from './format.ts';
+import { findEarlierNode } from './format.ts';
 import { startHistory } from './history.ts';
 import { recordPath } from './node-record.ts';
 import { limitedMemoryOptions } from '../memory/fleet-memory.ts';
@@ -46,7 +46,6 @@ import { MESH_LEDGER } from './mesh/mesh-ledger.ts';
 import { ClusterMeshLink } from './mesh/mesh-link.ts';
 import type { Node } from './node.ts';
 import { nodeReadiness } from './readiness.ts';
-import { isLive } from './roster.ts';
 import { RestoreGuard } from './users/restore-guard.ts';
 import { type NodeRegions, startRegions } from './regions/start.ts';
 import { encryptedFields } from './security/fields.ts';
@@ -329,7 +328,7 @@ function serveNodeBacklog(
     access,
     submit: (input) => partitions.calls.submit(input),
     async checkNodes() {
-      const earlier = (await node.nodes()).find((one) => isLive(one) && one.format < FORMAT);
+      const earlier = findEarlierNode(await node.nodes());
       if (earlier !== undefined) {
         throw new Error(`one was refused, and becomes a dead letter once the node ${earlier.name} is upgraded`);
       }

@@ -10,6 +10,7 @@ import { acceptPayload } from '../engine/storage/payloads.ts';
 import type { ActRequest, MeshHealth } from '../../mesh/core/index.ts';
 import { unlessAborted } from '../client/abort.ts';
 import { ACT_RULES, CASCADE_RULES, checkCombination, findAway, someNames, type VerbTransport } from './requests.ts';
+import { findNewActOption } from './require-upgrade.ts';
 import type { CascadeListing, PhaseFields } from './cascade.ts';
 import type { ChoosingGather } from './gather/gather-method.ts';
 import { aContractType, aMemberName } from './members/member-lines.ts';
@@ -56,7 +57,9 @@ export function meshFromTransport(
     const request = { ...serialized, ...phase, id, action, quorum, payload: acceptPayload(payload, action, contract) };
     signal?.throwIfAborted();
     try {
-      const sending = send({ op: 'mesh-2', do: 'act', request, local, trace: activeTrace(), from }, signal);
+      // A node that would ignore one of the options does not know this `op`, and so refuses the request.
+      const op = findNewActOption(request) === undefined ? 'mesh-2' : 'mesh-routing';
+      const sending = send({ op, do: 'act', request, local, trace: activeTrace(), from }, signal);
       return (await unlessAborted(sending, signal)) as ActResult;
     } catch (error) {
       if (signal?.aborted === true) await send({ op: 'mesh', do: 'cancel', id }, AbortSignal.timeout(CANCEL_MS)).catch(() => {});

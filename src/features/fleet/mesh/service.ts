@@ -26,6 +26,7 @@ import type { GatherWireRequest } from './gather/gather-wire.ts';
 import { writeLine } from './members/lines.ts';
 import type { MeshNode, MeshNodeOptions } from './node.ts';
 import { listenForMembers } from './members/socket.ts';
+import { requireUpgrade } from './require-upgrade.ts';
 import { answerRouting } from './routing/routing-rules.ts';
 import type { TranslationRequest } from './translation-wire.ts';
 import type { ActOptions } from './types.ts';
@@ -117,6 +118,8 @@ export class MeshService implements HandlerMesh {
     if (incoming.do === 'cancel' && incoming.id.startsWith(TASK_PREFIX)) {
       return (await this.#openDelegations()).cancel(incoming.id);
     }
+    const { cluster } = this.#options;
+    if (cluster !== undefined) await requireUpgrade(incoming, cluster.view.nodes);
     if (incoming.do === 'revoke') {
       const { resolveTarget } = await import('../keys/token-ids.ts');
       const targets = incoming.targets.map((one) => resolveTarget(this.#options.definition.name, one, this.#checkMemberToken));

@@ -15,8 +15,7 @@ import { Metrics } from '../../../runtime/embedded/index.ts';
 import type { PartitionOptions, RateLimit } from '../engine/core/index.ts';
 import type { Flow } from '../engine/index.ts';
 import type { HostInternals } from '../engine/open.ts';
-import { FORMAT } from '../cluster/format.ts';
-import { isLive } from '../cluster/roster.ts';
+import { findEarlierNode } from '../cluster/format.ts';
 import { recordPath } from '../cluster/node-record.ts';
 import type { ClusterLink, ClusterNode, HeldHost, HostLease, LeasedHost } from '../cluster/types.ts';
 import type { PositionChange } from '../core/index.ts';
@@ -128,7 +127,7 @@ export async function startPartitions(
     patienceMs: Math.max(PATIENCE_MS_MIN, 3 * leaseMs),
     onNotice: (detail) => node.report('warn', detail),
   });
-  const holdsBids = (): boolean => !node.view.nodes.some((one) => isLive(one) && one.format < FORMAT);
+  const holdsBids = (): boolean => findEarlierNode(node.view.nodes) === undefined;
   const peers = new ClusterPeers({ offering: (type) => tables.findOfferers(type), holdsBids }, services.connect);
   const calls = new FleetCalls(peers);
   const flags = clusterFlags(node, link);

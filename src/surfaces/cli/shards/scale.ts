@@ -25,7 +25,7 @@ export function scaleShard(
   flags: Parsed,
   surface: Surface,
 ): Promise<ExitCode> {
-  const { fleet, name, state, instances, isRetired } = shard!;
+  const { fleet, name, state, instances, isRetired, earlierNode } = shard!;
   const isWhole = instances === undefined || (action === 'spawn' ? isRetired : flags.on('all'));
   const refuse = (why: string, next = 'skein shards status'): Error =>
     new ProblemError({
@@ -47,6 +47,9 @@ export function scaleShard(
   }
   if (isWhole && action === 'spawn' && !isRetired) {
     throw refuse('it is in service, and has no "instances" option', 'add instances: { max: 4 } to it');
+  }
+  if (isWhole && earlierNode !== undefined) {
+    throw refuse(`the node ${earlierNode} would ignore that, so upgrade Skein on every node first`, 'skein status');
   }
   const decide = async (connection: FleetConnection): Promise<ScaleOutcome> => {
     const data = { do: action, reason, ...(isWhole && { all: true }) };

@@ -141,7 +141,7 @@ export function routingCases(createSite) {
     const impedance = async () => (await near.mesh.members()).find(({ name }) => name === 'slow').impedanceMs;
 
     await near.mesh.act(Switch, { version: 1000 }, SAFE);
-    // Without the weight, the quorum would go on 4 s after the usual time.
+    // Without the weight, the quorum would proceed 4 s after the usual time.
     const heavy = await near.mesh.act(Switch, { version: 8000 }, { ...SAFE, quorum: 0.5, weight: 14 });
     expect(heavy.counts.committed).toBe(2);
 

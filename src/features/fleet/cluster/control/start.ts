@@ -19,7 +19,7 @@ import { retryDuringOutage, migrateStore } from '../../../../runtime/postgres/in
 import { type Account, type SharedBudgets, totalBudget } from '../../engine/core/limits/budgets.ts';
 import { WHOLE } from '../../engine/core/plan.ts';
 import type { RunningFleet } from '../../types.ts';
-import { FORMAT } from '../format.ts';
+import { findEarlierNode } from '../format.ts';
 import { isLive } from '../roster.ts';
 import type { ClusterNode, LeasedHost, NodePlugin } from '../types.ts';
 import { createHaltAcknowledger } from './acknowledgements.ts';
@@ -220,7 +220,7 @@ function shareBudgets(
           reading?.wake(); // a call should not wait for the next regular reading
           return budgets.confirm(...args);
         },
-        hasEarlierNodes: () => node.view.nodes.some((one) => isLive(one) && one.format < FORMAT),
+        hasEarlierNodes: () => findEarlierNode(node.view.nodes) !== undefined,
         pausedUntil: (...args) => ((reading ??= startReading()), shared.pausedUntil(...args)),
       };
     },

@@ -25,7 +25,7 @@ it.for([
   ['callee', 'callee'],
 ])('the open calls of 0.7.0 run once, if the %s was killed first and the %s starts first', async ([killed, first]) => {
   const { home, runs, orders, quotes, desk, pricing, depot } = restore(killed, 60_000);
-  // This fleet would get every call that was sent anew while `pricing` is down.
+  // This fleet would get every call that was sent again while `pricing` is down.
   await opened(pricing('bargain'), { home });
   await opened(depot, { home });
   const early = first === 'callee' ? await opened(pricing(), { home }) : null;
