@@ -91,8 +91,8 @@ export function formatIncident({ kind, name, members, conflict, by }: Incident):
     unknown: `${who} did not report the outcome of an action`,
     unreachable: `${name} was unreachable during an action`,
     'no-quorum': `the action ${name} missed its quorum or exceeded a limit of it; ${members} did not commit`,
-    outage: `${name} went down`,
-    recovered: `${name} is back`,
+    outage: `${name} became degraded: too few members were active, or a breaker tripped`,
+    recovered: `${name} has recovered`,
   };
   return texts[kind];
 }

@@ -79,7 +79,7 @@ export function dailyChecks({ hours }: History, { members, active, sectors, conf
       'conflicts',
       conflicts.length,
       hasAnswers,
-      `${conflicts.length} open, ${critical} critical; ${total('conflicts')} in 24 h`,
+      `${conflicts.length} open, ${critical} critical; ${total('conflicts')} reported during actions in 24 h`,
     ),
     check(
       'backup',

@@ -337,6 +337,10 @@ export function flowTable(flows: readonly FlowSnapshot[], style: Style, fleets: 
 
 export function agentTable({ status: { agents }, letters }: FlowSnapshot, style: Style): string[] {
   const rows = agents.map((agent) => statisticsRow(agent.name, [agent], letters[agent.name] ?? 0, agent));
+  // Skein's own agents and removed agents have dead letters too, and the fleet's total counts them.
+  const unlisted = Object.entries(letters).filter(([name]) => !agents.some((agent) => agent.name === name));
+  const otherLetters = unlisted.reduce((total, [, count]) => total + count, 0);
+  if (otherLetters > 0) rows.push(statisticsRow('(others)', [], otherLetters, { p95: null, slo: null }));
   const head = [{ text: plural(agents.length, 'agent'), tone: 'dim' } as const, ...COLUMN_HEADINGS];
   return table(style, alignRight([head, ...rows], 1, 6), []);
 }

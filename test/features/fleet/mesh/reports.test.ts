@@ -44,7 +44,9 @@ test('KPIs count each operation once across a restart, and never pass without a 
     conflicts: false,
     backup: null,
   });
-  expect((await terminalCommand(home, 'mesh', 'daily')).out).toContain('warn  conflicts: 1 open, 0 critical; 1 in 24 h');
+  expect((await terminalCommand(home, 'mesh', 'daily')).out).toContain(
+    'warn  conflicts: 1 open, 0 critical; 1 reported during actions in 24 h',
+  );
 }, 90_000);
 
 test('conflicts, incidents and the report describe a fleet, also after a conflict is healed', async () => {
