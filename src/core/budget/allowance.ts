@@ -61,7 +61,7 @@ export function allot(run: Spender, tasks: readonly TaskUsage[], agent: string, 
   const price = flatPrice(spec);
   const mean = costs.length === 0 ? null : Math.ceil(costs.reduce((total, cost) => total + cost) / costs.length);
   const expected = mean ?? spec?.attemptPrice ?? null;
-  const needed = price ?? minimumBudget(spec, purpose === 'continuation' ? [] : costs);
+  const needed = requiredBudget(run, tasks, agent, purpose);
 
   for (const { limit, held, draws } of costBalances(run, runningDraws(run, tasks), agent)) {
     const left = limit.max - limit.used;
@@ -71,6 +71,12 @@ export function allot(run: Spender, tasks: readonly TaskUsage[], agent: string, 
     if (left < needed) return { kind: 'over', over: limit };
   }
   return { kind: 'go', budget: price ?? expected };
+}
+
+/** What a cost limit must have left for one more attempt of this agent to start. */
+export function requiredBudget(run: Spender, tasks: readonly TaskUsage[], agent: string, purpose: Purpose): number {
+  const spec = purpose === 'review' ? run.spec.reviewer : agentNamed(run.spec, agent);
+  return flatPrice(spec) ?? minimumBudget(spec, purpose === 'continuation' ? [] : completeCosts(tasks, agent, purpose));
 }
 
 /** An interrupted attempt does not show what a complete one costs. */

@@ -3,6 +3,7 @@ export { LoopDetector } from './loop.ts';
 export { reachedCostLimits, suggestedUsd, formatExceededLimit, formatProgramLimit } from './limit-text.ts';
 export {
   allot,
+  requiredBudget,
   type TaskUsage,
   type Spender,
   findExhaustedLimit,

@@ -147,6 +147,7 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
 
     const { beginning } = options;
     if (beginning.kind === 'review') await memory.beforeReview(beginning.review);
+    if (beginning.kind === 'resume' && beginning.rejection !== undefined) await memory.beforeReview(beginning.rejection);
     await sendOpeningMessage(host, run, beginning);
 
     // Watch the halts only after the opening message, so that a halt issued in the meantime overrides it.

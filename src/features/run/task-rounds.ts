@@ -3,6 +3,7 @@
  * the run's branch is a round too.
  */
 import type { work } from '../../core/contracts/index.ts';
+import { pendingRejection } from './agents/core/revisions.ts';
 
 /** What a task's record and its JSON document have in common. */
 interface Round {
@@ -53,4 +54,10 @@ export function countTasks(records: readonly work.TaskRecord[]): { readonly task
 /** The number of the user's tasks that a landing leaves out. A pending resolution does not count, because the landing makes it. */
 export function countUnfinished(records: readonly work.TaskRecord[]): number {
   return records.filter(({ spec, state, merge }) => spec.given && state !== 'landed' && merge?.pick === undefined).length;
+}
+
+/** Says that a person has rejected the task's change, or is empty once another change has answered that. */
+export function rejectionNote(task: work.TaskRecord): string {
+  const comment = pendingRejection(task);
+  return comment === undefined ? '' : `rejected in review: ${comment}`;
 }

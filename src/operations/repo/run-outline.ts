@@ -10,7 +10,7 @@ import { runCost } from '../../features/run/projection.ts';
 import type { RunRow, RunView } from '../../features/run/types.ts';
 import { type Labelled, taskContent, taskLabel } from '../../features/run/verdict/evidence-display.ts';
 import type { Places } from '../../runtime/embedded/index.ts';
-import { countTasks, currentRound, groupRounds, lastCommittedRound } from '../../features/run/task-rounds.ts';
+import { countTasks, currentRound, groupRounds, lastCommittedRound, rejectionNote } from '../../features/run/task-rounds.ts';
 import { readChangeSizes } from '../../features/run/history/task-change.ts';
 
 /**
@@ -141,6 +141,7 @@ function detailOf(task: work.TaskRecord, kind: TaskKind, { run }: RunView): stri
   if (kind === 'change') return (task.needsReview ?? []).map((reason) => `${reason.kind}: ${reason.detail}`).join('\n');
   if (kind !== 'failed') return '';
   if (task.state === 'open' || task.state === 'failed') return taskDetailText(task.detail);
-  if (run.endedAt === null) return 'the process of its run died';
-  return ['its run stopped before it was finished', run.detail].filter((part) => part !== '').join(': ');
+  const stopped = ['its run stopped before it was finished', run.detail].filter((part) => part !== '').join(': ');
+  const why = run.endedAt === null ? 'the process of its run died' : stopped;
+  return [rejectionNote(task), why].filter((part) => part !== '').join('; ');
 }

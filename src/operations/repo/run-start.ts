@@ -9,8 +9,8 @@ import { StoreError } from '../../core/ports/store.ts';
 import { allocateRun, ensureBranch, openRepository } from '../../shared/workspace/repository/open.ts';
 import { checkUserIdentity } from '../../shared/workspace/repository/user-commits.ts';
 import { mergeAllowances, NO_ALLOWANCES, raisedLimits } from '../../platform/default-limits.ts';
-import { writeCaller } from '../../features/run/caller.ts';
-import { dismissedField } from '../../features/run/delivery/dismissals.ts';
+import { readCaller, writeCaller } from '../../features/run/caller.ts';
+import { dismissedField, dismissedTasks } from '../../features/run/delivery/dismissals.ts';
 import type { LiveOptions } from '../../features/run/live-run.ts';
 import type { Machines } from '../../features/run/agents/remote/remote-workers.ts';
 import { spentBy } from '../../features/run/plan/daily-budget.ts';
@@ -20,6 +20,7 @@ import type { Resolver } from '../../features/run/delivery/conflicts/request-res
 import type { ReviewSite } from '../../features/run/delivery/review-run.ts';
 import { loadStandings, withReputations } from '../../features/run/history/reputation/reputation.ts';
 import { reviewerVariableProblem } from '../../features/run/plan/removed-settings.ts';
+import { findShortfall, shortfallProblem } from '../../features/run/plan/cost-shortfall.ts';
 import { diskSpaceProblem } from '../../features/run/plan/disk-space.ts';
 import { storeImages } from '../../features/run/tasks/attached-images.ts';
 import { planId } from '../../features/run/plan/plan-id.ts';
@@ -50,7 +51,7 @@ import { storedSandboxProblem } from './stored-sandbox.ts';
 import { withinDailyBudget, withRecordedSpending } from './daily-share.ts';
 import { missingTipTree } from '../../migrations/operations/repo/stored-runs.ts';
 
-type SessionOptions = ResumeOptions & Pick<LiveOptions, 'record'> & Pick<work.Resume, 'isNextShare'>;
+type SessionOptions = ResumeOptions & Pick<LiveOptions, 'record'> & Pick<work.Resume, 'isNextShare' | 'rejection'>;
 
 export async function prepareRun(site: Site, request: RunRequest): Promise<Outcome<Prepared>> {
   const opened = await openRepository(site.io, site.repository, request.base);
@@ -86,6 +87,9 @@ async function allocateAndOpen(
 ): Promise<Outcome<LiveRun>> {
   const problem = await startProblem(site, prepared.spec);
   if (problem !== null) return { ok: false, problem };
+  // A fleet's task waits for its budget instead, and a person's own session costs nothing.
+  const mustPay = caller === undefined && prepared.spec.awaitsEdits !== true;
+  if (mustPay && prepared.costRefusal !== undefined) return { ok: false, problem: prepared.costRefusal };
   const remoteMachines = await openMachines(prepared.machines ?? [], prepared.spec.sandbox);
   if (!remoteMachines.ok) return remoteMachines;
   await trimOldRuns(site);
@@ -166,7 +170,7 @@ export async function resumeRun(
   site: Site,
   run: string,
   changed: ResumeLimits,
-  { listen = null, key = null, machines = [], by = '', failOn, record = false, isNextShare }: SessionOptions = {},
+  { listen = null, key = null, machines = [], by = '', failOn, record = false, isNextShare, rejection }: SessionOptions = {},
   message?: work.Reply,
   only: string | undefined = message?.merge?.pick && message.task,
 ): Promise<Outcome<LiveRun>> {
@@ -184,6 +188,13 @@ export async function resumeRun(
   if (identity?.ok === false) return identity;
   const { limits: before, passEnv } = view.run.spec;
   const limits = changedLimits(before, changed);
+  // What a person has written is stored even if it must wait for a higher limit. A fleet sets the limits of its runs itself.
+  const isOnlyResumed = (message ?? rejection ?? only ?? isNextShare) === undefined && readCaller(site.places, run) == null;
+  if (isOnlyResumed) {
+    const resumed = { ...view, run: { ...view.run, spec: { ...view.run.spec, limits } } };
+    const shortfall = findShortfall(resumed, await dismissedTasks(site.repository, view));
+    if (shortfall !== null) return { ok: false, problem: shortfallProblem(shortfall, run) };
+  }
   const isRaised = raisedLimits(before, limits).length > 0;
   const refused = isRaised ? await site.halts.refusalToRaise(run, key) : null;
   if (refused !== null) return { ok: false, problem: refused };
@@ -211,8 +222,9 @@ export async function resumeRun(
       ...(isNextShare && { isNextShare }),
       ...(failOn === undefined ? {} : { failOn }),
       ...(message === undefined ? {} : { reply: message }),
+      ...(rejection && { rejection }),
       ...(only === undefined ? {} : { only }),
-      ...(await dismissedField(site.repository, view, message?.task ?? only)),
+      ...(await dismissedField(site.repository, view, (message ?? rejection)?.task ?? only)),
       ...(by === '' ? {} : { by: await resolvePersonName(site.repository, by) }),
       ...(policy === null ? {} : { policy }),
       ...(await missingTipTree(site.repository, view.run)),
@@ -235,12 +247,14 @@ export async function decideReview(site: Site, run: string, decision: ReviewDeci
     const problem = decision.decision === 'approve' ? await storedSandboxProblem(site, view.run.spec) : null;
     return problem === null ? reopenRun(site, view, { kind: 'review', review }) : { ok: false, problem };
   };
-  const decided = await reviewRun({ ...runAccess(site, run), open }, run, decision);
+  const limits = costLimitsOnly(decision);
+  const resumeWith: ReviewSite['resumeWith'] = (rejection) => resumeRun(site, run, limits, { by: decision.by, rejection });
+  const isOfFleet = readCaller(site.places, run) != null;
+  const decided = await reviewRun({ ...runAccess(site, run), open, ...(!isOfFleet && { resumeWith }) }, run, decision);
   if (!decided.ok || decision.decision !== 'approve' || decision.resolve !== true) return decided;
 
   const { resolveApproved } = await import('../../features/run/delivery/conflicts/request-resolution.ts');
   const { catchProblem } = await import('../../features/run/delivery/reply-to-task.ts');
-  const limits = costLimitsOnly(decision);
   const resume = (): Promise<Outcome<LiveRun>> => resumeRun(site, run, limits, { by: decision.by }, undefined, decision.task);
   return catchProblem(() => resolveApproved({ ...runAccess(site, run), resume }, decided.value, decision));
 }

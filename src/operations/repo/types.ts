@@ -120,7 +120,10 @@ export interface Runs {
   list(): Promise<readonly RunRow[]>;
   /**
    * Approves or rejects a held change, while the run is live or after it has ended. An approved change is checked again on the
-   * latest commit of the run's branch. Resolves with the run's state after that check. No agent is started.
+   * latest commit of the run's branch. Resolves with the run's state after that check.
+   *
+   * A rejection starts the task's next attempt, as a reply does. If the run has ended, it continues under its own limits, and the
+   * call resolves when it has ended again. The run of a fleet's coding agent is continued only by that fleet.
    */
   review(run: string, decision: ReviewDecision): Promise<Outcome<RunView>>;
   /** Adds a task to a live run, in whichever process it runs. Resolves with the task once it is durable. */

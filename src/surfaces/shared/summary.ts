@@ -13,6 +13,7 @@ import type { work } from '../../core/contracts/index.ts';
 import { estimateFlag } from '../../core/kernel/cost-estimate.ts';
 import { completionText } from '../../core/protocol/runs/completion.ts';
 import type { ChangeSize, RunCost } from '../../features/run/index.ts';
+import { findShortfall, shortfallText } from '../../features/run/plan/cost-shortfall.ts';
 import { notionalPriceNotes } from '../../features/run/plan/notional-prices.ts';
 import { attemptsInOrder, progressOf, runCost } from '../../features/run/projection.ts';
 import { assessedEvidence, taskContent, taskLeftOut } from '../../features/run/verdict/evidence-display.ts';
@@ -129,7 +130,7 @@ function newPriceNotes({ priceNotes = {} }: work.RunRecord, planned: readonly st
 function reproductionHint({ run, tasks }: RunView): string[] {
   const hasResult = tasks.some(({ spec, state }) => spec.given && (state === 'landed' || state === 'held'));
   return hasResult && run.spec.evidence?.reproduce === undefined
-    ? ['--reproduce would test each requirement independently, for one more attempt per task']
+    ? ['--reproduce would test each requirement independently, for up to three more attempts per task']
     : [];
 }
 
@@ -278,7 +279,9 @@ function quotaText({ run }: RunView): string {
 function costLimitText({ run, tasks }: RunView): string {
   const { names, flags } = reachedCostLimits(run.spec, run.spent, tasks);
   const more = flags === '' ? [] : [`continue with skein resume ${run.spec.run} ${flags} --yes`];
-  return [withDetail(run, `stopped by ${names}`), ...notionalPriceNotes(run.spec), ...more].join('; ');
+  const shortfall = findShortfall({ run, tasks });
+  const needed = shortfall === null ? [] : [shortfallText(shortfall)];
+  return [withDetail(run, `stopped by ${names}`), ...needed, ...notionalPriceNotes(run.spec), ...more].join('; ');
 }
 
 /**
@@ -303,6 +306,7 @@ export function planDocument(prepared: Prepared, repository: string, versions: R
   const required = new Map(spec.tasks.map(({ id, capabilities }) => [id, capabilities]));
   const directories = new Map(spec.tasks.map(({ id, directory }) => [id, directory]));
   const { routing } = spec;
+  const refusal = prepared.refusal ?? prepared.costRefusal;
   const plannedAgent = (agent: work.AgentSpec): RunSummary['agents'][number] => {
     const hasRole = ({ source: flag }: Prepared['commands'][number]): boolean =>
       (flag === '--reviewer') === (agent === spec.reviewer);
@@ -316,9 +320,7 @@ export function planDocument(prepared: Prepared, repository: string, versions: R
     seed: spec.planHash,
     versions,
     sandbox: spec.sandbox,
-    ...(prepared.refusal && {
-      refusal: { what: prepared.refusal.what, details: [...prepared.refusal.details], next: prepared.refusal.next },
-    }),
+    ...(refusal && { refusal: { what: refusal.what, details: [...refusal.details], next: refusal.next } }),
     swarm: { ...plan.swarm },
     agentsAtOnce: plan.agentsAtOnce,
     makespanMs: Math.round(plan.makespanMs),

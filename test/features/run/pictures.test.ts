@@ -99,17 +99,16 @@ describe('pictures', { timeout: 240_000 }, () => {
   it("give a follow-up the run's image and the reply's, after their files are gone", async () => {
     rmSync(beside('Mock up.png'));
     writeFileSync(beside('sketch.png'), png('sketch'));
-    await text('reply', '1', 'shop', '-m', 'Like this', '--attach', '../sketch.png');
+    await text('reply', '1', 'shop', '--attach', '../sketch.png');
     expect(git(top, 'show', 'skein/1:shop.html')).toBe('mockupsketch');
     expect(await text('review', '1', 'shop')).toMatch(/Attached: sketch-[0-9a-f]{8}\.png/);
     expect(await pictures(1, 'shop.2')).toMatchObject([{ after: 'mockupsketch' }]);
   });
 
-  it('refuse an attachment that is no image, or has no message', async () => {
+  it('refuse an attachment that is no image', async () => {
     expect(await text('reply', '1', 'shop', '-m', 'x', '--attach', 'home.html')).toContain(
       'it is not a PNG, JPEG, GIF or WebP image',
     );
-    expect(await text('reply', '1', 'shop', '--attach', '../sketch.png')).toContain('an image needs a message');
     expect(await run('-m', 'x', '--attach', 'absent.png')).toContain('absent.png cannot be attached: there is no such file');
     const images = [{ name: 'a.svg', base64: btoa('<svg/>') }];
     expect((await api.request('POST', '/runs/1/tasks/shop/reply', { text: 'x', images })).status).toBe(422);

@@ -92,13 +92,12 @@ describe('a change that alters its own tests or checks', () => {
     expect(await runCommand(top, 'reject')).toMatchObject({ code: 2, what: expect.stringContaining('needs a reason') });
     expect(await runCommand(top, 'reject', '-m', 'leave the workflow alone')).toMatchObject({
       code: 0,
-      next: ['skein resume 1'],
+      landed: 1,
     });
     expect(await decisions(top)).toContainEqual(
       expect.objectContaining({ refused: ['rejected-in-review'], comment: 'leave the workflow alone' }),
     );
 
-    expect(await runCommand(top, 'resume')).toMatchObject({ code: 0 });
     expect(git(top, 'diff', '--name-only', 'main', 'skein/1')).toBe('kept\ntold');
     expect(git(top, 'show', 'skein/1:told')).toContain('leave the workflow alone');
   });

@@ -234,5 +234,7 @@ it('stops starting tasks at 20 USD a day', { timeout: 120_000 }, async () => {
   expect(first.status.state).toBe(TaskState.TASK_STATE_COMPLETED);
   const second = await waitForTask(await send('Write another'), isOver);
   expect(second.status.state).toBe(TaskState.TASK_STATE_FAILED);
-  expect(messageText(second.status.message)).toBe('the daily budget of 20.00 USD has 5.00 USD left, too little for one attempt');
+  expect(messageText(second.status.message)).toBe(
+    'the daily budget of 20.00 USD has 5.00 USD left, too little for one attempt, which needs 15.00 USD',
+  );
 });

@@ -51,6 +51,32 @@ export type Reply = Static<typeof Reply>;
 /** A person's message to a task of a live run. */
 export const ReplyIntent: Contract<Reply> = builtInContract('work.intent.reply.v1', Reply, { minor: 2 });
 
+const Review = Type.Object(
+  {
+    run: Name,
+    task: Name,
+    /** The commit with the reviewed diff. The decision is ignored if the task's held change is a different one. */
+    change: Sha,
+    decision: Type.Union([Type.Literal('approve'), Type.Literal('reject')]),
+    /** For a rejection, the feedback for the next attempt. */
+    comment: Type.String({ maxLength: 8000 }),
+    by: Name,
+    /**
+     * True if the run had ended, and the sender started its host again for this decision. The sender keeps it running until the
+     * change has landed.
+     */
+    reopen: Type.Boolean(),
+    /** Only with `reopen`: the policy set that is now active. */
+    policy: Type.Optional(Policy),
+    /** Only with `reopen`: the other tasks that a person has dismissed. The session does not continue them. */
+    dismissed: Type.Optional(Type.Array(Name)),
+  },
+  closed,
+);
+export type Review = Static<typeof Review>;
+/** A person's decision about a held change. On a run that has ended it starts no agent: see `Resume.rejection`. */
+export const ReviewIntent: Contract<Review> = builtInContract('work.intent.review.v1', Review, { minor: 1 });
+
 const Resume = Type.Object(
   {
     run: Name,
@@ -65,6 +91,8 @@ const Resume = Type.Object(
      * Set if the session is started only to handle this reply. Unlike a normal resume, it does not retry the other `open` tasks.
      */
     reply: Type.Optional(Reply),
+    /** Like `reply`, for a person's rejection of a held change. */
+    rejection: Type.Optional(Review),
     /** Set if the session is started only to resolve a conflict of this task. No other task starts. */
     only: Type.Optional(Name),
     /** Set if the last session stopped only for its share of the daily budget. This one keeps its deadline, and retries nothing. */
@@ -128,32 +156,6 @@ const Usage = Type.Object(
 export type Usage = Static<typeof Usage>;
 /** What the running agent of an attempt, or its reviewer, has used so far. It is charged if the program is interrupted. */
 export const UsageIntent: Contract<Usage> = builtInContract('work.intent.usage.v1', Usage, { minor: 1 });
-
-const Review = Type.Object(
-  {
-    run: Name,
-    task: Name,
-    /** The commit with the reviewed diff. The decision is ignored if the task's held change is a different one. */
-    change: Sha,
-    decision: Type.Union([Type.Literal('approve'), Type.Literal('reject')]),
-    /** For a rejection, the feedback for the next attempt. */
-    comment: Type.String({ maxLength: 8000 }),
-    by: Name,
-    /**
-     * True if the run had ended, and the sender started its host again for this decision. The sender keeps it running until the
-     * change has landed.
-     */
-    reopen: Type.Boolean(),
-    /** Only with `reopen`: the policy set that is now active. */
-    policy: Type.Optional(Policy),
-    /** Only with `reopen`: the other tasks that a person has dismissed. The session does not continue them. */
-    dismissed: Type.Optional(Type.Array(Name)),
-  },
-  closed,
-);
-export type Review = Static<typeof Review>;
-/** A person's decision about a held change. On a run that has ended it lands the change and starts no agent. */
-export const ReviewIntent: Contract<Review> = builtInContract('work.intent.review.v1', Review, { minor: 1 });
 
 const { title, text, needs, claims, capabilities, plan } = TaskSpec.properties;
 const added = { task: Name, title, text, needs, claims, capabilities, plan };

@@ -148,6 +148,8 @@ export {
   findInconclusive,
 } from '../verdict/core/reproduction-rules.ts';
 export { attemptCounts } from '../plan/core/attempt-counts.ts';
+export { findShortfall, type Shortfall } from '../plan/core/next-attempt.ts';
+export { pendingRejection } from '../agents/core/revisions.ts';
 export {
   type ChangedSource,
   type Edit,

@@ -185,6 +185,7 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
         const resume = envelope.data as work.Resume;
         this.#sessions.resume(resume);
         this.#control.setAside(resume.dismissed);
+        if (resume.rejection !== undefined) this.#reviews.onDecision(resume.rejection);
         return resume.reply && this.#replies.receive(resume.reply);
       }
       case system.AlertEvent.type:

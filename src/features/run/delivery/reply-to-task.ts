@@ -21,6 +21,8 @@ import type { ReviewSite } from './review-run.ts';
 // Delivery is retried, because a host that is starting or closing has the store open but is not listening.
 export const TRIES_MAX = 150;
 const RETRY_MS = 200;
+/** The text of a reply that has only images. The run treats a message without text as one that it need not pass on. */
+const SEE_IMAGES = 'See the attachment.';
 
 export interface ReplySite extends CheckoutSite, Pick<ReviewSite, 'read'> {
   /** Resumes the run with the reply. */
@@ -40,7 +42,8 @@ export function replyToTask(
 ): Promise<Outcome<Replied>> {
   return catchProblem(async () => {
     const id = checkedId(options.id ?? randomUUID());
-    const text = wellFormed(message).trim();
+    const written = wellFormed(message).trim();
+    const text = written === '' && (options.images ?? []).length > 0 ? SEE_IMAGES : written;
     if (text.length > work.REPLY_CHARS_MAX) {
       throw new ProblemError({
         kind: 'usage',
@@ -57,14 +60,6 @@ export function replyToTask(
     }
 
     const images = unwrap(await readImages(options.images ?? []));
-    if (images.contents.length > 0 && text === '') {
-      throw new ProblemError({
-        kind: 'usage',
-        what: 'an image needs a message that says what to do with it',
-        next: `skein reply ${run} ${task} -m TEXT --attach FILE`,
-      });
-    }
-
     const by = await resolvePersonName(site.repository, options.by);
     let edits: Awaited<ReturnType<typeof collectEdits>> = null;
     let resumed: LiveRun | null = null;

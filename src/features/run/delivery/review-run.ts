@@ -1,6 +1,6 @@
 /**
  * Implements `skein approve` and `skein reject`. It sends the decision to the run's host, or opens the run for it, and waits for
- * the result.
+ * the result. A rejection resumes a run that has ended, as a reply does.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { work } from '../../../core/contracts/index.ts';
@@ -20,6 +20,8 @@ export interface ReviewSite {
   /** Returns the run's committed state, and whether a process has the run open. */
   read(): Promise<Outcome<{ readonly view: RunView; readonly live: boolean }>>;
   open(view: RunView, review: work.Review): Promise<Outcome<LiveRun>>;
+  /** Resumes the run with a rejection. Absent if only a fleet may continue the run. */
+  readonly resumeWith?: (rejection: work.Review) => Promise<Outcome<LiveRun>>;
 }
 
 /** Resolves with the run's state once the decision has taken effect: an approved change has landed or failed its checks. */
@@ -44,6 +46,9 @@ export async function reviewRun(site: ReviewSite, run: string, request: ReviewDe
     const isApplied = task.state !== 'held' || task.step !== step;
     if (isApplied && (!live || task.landing === null)) return confirmDecision(view, review, attemptNumber);
     if (!live) {
+      const resumed = review.decision === 'reject' ? await site.resumeWith?.(review) : undefined;
+      if (resumed?.ok === true) return followRejection(resumed.value, review, attemptNumber, request.onResume);
+      // A rejection is recorded even if the run cannot continue now, as when the daily budget is spent.
       const ended = await decideByReopening(site, view, review);
       return ended.ok ? confirmDecision(ended.value, review, attemptNumber) : ended;
     }
@@ -60,6 +65,19 @@ export async function reviewRun(site: ReviewSite, run: string, request: ReviewDe
     if (!next.ok) return next;
     state = next;
   }
+}
+
+/** Hands the resumed run to the caller, or else waits until it has ended. */
+async function followRejection(
+  resumed: LiveRun,
+  rejection: work.Review,
+  attemptNumber: number,
+  onResume: ReviewDecision['onResume'],
+): Promise<Outcome<RunView>> {
+  const confirmed = confirmDecision(resumed.view(), rejection, attemptNumber);
+  if (!confirmed.ok || onResume === undefined) return confirmDecision(await resumed.ended, rejection, attemptNumber);
+  onResume(resumed);
+  return confirmed;
 }
 
 /**

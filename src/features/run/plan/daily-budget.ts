@@ -66,7 +66,8 @@ export async function reserveDailyBudget(
       const releasedAt = new Date(
         Math.min(...used.map(([each, { at, lastAt = at }]) => (recorded.has(each) ? at : lastAt))) + DAY_MS,
       );
-      const rest = left <= 0 ? 'is spent or reserved' : `has ${usd(left)} left, too little for one attempt`;
+      const rest =
+        left <= 0 ? 'is spent or reserved' : `has ${usd(left)} left, too little for one attempt, which needs ${usd(least)}`;
       const what = `the daily budget of ${usd(max)} ${rest}`;
       const time = `${String(releasedAt.getHours()).padStart(2, '0')}:${String(releasedAt.getMinutes()).padStart(2, '0')}`;
       const raise = `${again} --max-cost-day ${suggestedUsd(max, Math.max(1, least) - left)}`;

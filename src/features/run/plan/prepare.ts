@@ -35,6 +35,7 @@ import { sandboxProblem } from '../../../platform/required-sandbox.ts';
 import { chooseReviewer } from './default-reviewer.ts';
 import { CONVENTIONAL_NOTE, usesConventionalCommits } from './commit-style.ts';
 import { costNotes } from './cost-notes.ts';
+import { firstAttemptProblem } from './cost-shortfall.ts';
 import { checkedAccess, grantedServiceNotes, hiddenLoginNotes } from '../workspace/access.ts';
 import { settingsLeftBehindNotes, withIncludedFiles } from '../workspace/included-files.ts';
 import { mergeAllowances, NO_ALLOWANCES, defaultAllowances, defaultConcurrency } from '../../../platform/default-limits.ts';
@@ -288,9 +289,9 @@ export async function prepare(
 
   const critical = new Set(plan.criticalPath);
   const rows = new Map(plan.rows.map((row) => [row.id, row]));
-  const firstRoute = firstRoutes(
-    spec.routing === undefined ? spec : { ...spec, agents: [...(await withStandings(spec.agents))] },
-  );
+  const routed = spec.routing === undefined ? spec : { ...spec, agents: [...(await withStandings(spec.agents))] };
+  const firstRoute = firstRoutes(routed);
+  const costRefusal = firstAttemptProblem(routed);
   const view: PlanView = {
     tasks: ordered.map((task, order) => ({
       id: task.id,
@@ -326,6 +327,7 @@ export async function prepare(
     ...userAgents.flatMap((agent) => unusableProgramNotes(agent, opened.top)),
     ...(hasTaughtMemories ? mcpNotes(userAgents) : []),
     ...costNotes(spec),
+    ...(costRefusal === null ? [] : [costRefusal.what]),
     ...(spec.conventionalCommits === true && spec.commitMessage === undefined && ordered.length > 0 ? [CONVENTIONAL_NOTE] : []),
     ...hiddenLoginNotes(spec, process.env),
     ...(await settingsLeftBehindNotes(spec)),
@@ -356,6 +358,7 @@ export async function prepare(
       notes,
       unavailable: detected.unavailable,
       ...(unavailableSandbox === null ? {} : { refusal: unavailableSandbox }),
+      ...(costRefusal && { costRefusal }),
     },
   };
 }

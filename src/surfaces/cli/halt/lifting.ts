@@ -87,6 +87,7 @@ async function effectLines(directory: DirectoryDeployment, halt: HaltRow): Promi
     HALT_MODES[halt.level].liftedBy === 'thaw' || !mayHaveRuns(directory)
       ? 'Once it is lifted, all work resumes immediately.'
       : 'Once it is lifted, agents resume in stages: 10 %, then 50 %, then all.',
+    ...(mayHaveRuns(directory) ? ['A run that it has stopped stays stopped until you resume that run.'] : []),
   ];
 }
 

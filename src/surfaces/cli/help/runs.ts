@@ -408,10 +408,15 @@ export const REVIEW: Commands = {
     usage: '[run] [task...] | approval/ID...',
     argumentsMax: 1000,
     summary: 'Reject a held change or a waiting message',
-    description: [`Rejects the change. The task's next attempt receives the diff and your reason. ${WHICH_TASKS}`],
+    description: [
+      `Rejects the change, and starts the task's next attempt with the diff and your reason. ${WHICH_TASKS}`,
+      'If the run has ended, it continues in this process under its own limits, as after `skein reply`.',
+    ],
     flags: {
       message: { type: 'string', short: 'm', value: 'REASON', help: 'What the agent should change (required)' },
+      ...DAILY_BUDGET,
       ...DECISION,
+      ...KEPT_SANDBOX,
     },
     commonFlags: ['message', 'all', 'change'],
     examples: [["skein reject parser -m 'Fix the code, not the test'", 'Send a change back']],

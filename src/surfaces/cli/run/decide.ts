@@ -7,8 +7,9 @@ import { taskDetailText } from '../../../core/structures/plain-names.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { listTasks } from '../../../operations/repo/open.ts';
 import type { Runs } from '../../../operations/repo/index.ts';
-import type { ReviewDecision, RunView } from '../../../features/run/index.ts';
-import { ProblemError } from '../../../platform/problem.ts';
+import type { LiveRun, ReviewDecision, RunView } from '../../../features/run/index.ts';
+import { dailyBudgetOptions } from '../../../features/run/config/request.ts';
+import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { waitingMessages } from '../../shared/review.ts';
 import { decideMessages } from '../approvals/decision.ts';
@@ -16,10 +17,11 @@ import { reviewTarget } from '../approvals/listing.ts';
 import { heldTasks } from '../../shared/held-tasks.ts';
 import { confirmPlan } from '../confirmation.ts';
 import { operate } from '../deployment.ts';
-import { failOnExit } from './continuing.ts';
+import { continuedSettings, failOnExit, unrepeatedFlagNotes } from './continuing.ts';
 import { conflictResolutionOptions } from './resolve-options.ts';
 import { askWhichTask } from './chosen-task.ts';
 import { heldLines, rememberedPart } from './report.ts';
+import { createRunDisplay, superviseRun } from './supervise.ts';
 import { landedStatusText } from '../../shared/summary-text.ts';
 import { keepReport } from '../../report/write.ts';
 import type { RunSummary } from '../../shared/schema.ts';
@@ -29,7 +31,10 @@ import { clean, type Style, wrap } from '../../shared/terminal.ts';
 import { dismissedTasks } from '../../../features/run/delivery/dismissals.ts';
 import { readChangeSizes } from '../../../features/run/history/task-change.ts';
 
-/** Exits with 0 once every rejection is recorded, or every approved change is on the run's branch and `fail-on` is met. */
+/**
+ * Exits with 0 once every rejection is recorded, or every approved change is on the run's branch and `fail-on` is met. If a
+ * rejection has resumed the run, the command ends like `skein resume`.
+ */
 export function decide(decision: ReviewDecision['decision'], flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   return operate(flags, surface, reviewTarget(flags), async (deployment) => {
     // Null if the arguments name a run or a task, or if the state directory has no fleet or flow.
@@ -103,12 +108,17 @@ async function decideChanges(
   let { view } = held.value;
   // What the run added to the repository's memory while it carried out each decision.
   const memoryReports: NonNullable<RunView['memory']>[] = [];
+  const settings = decision === 'reject' ? unwrap(await continuedSettings(flags, surface, runs.repository)) : null;
+  // One may end before the next rejection arrives, which then starts another.
+  const sessions: LiveRun[] = [];
   for (const [at, { spec, attempts }] of tasks.entries()) {
     const change = flags.text('change') ?? attempts.at(-1)!.change!;
     // A server that runs this command for a person passes that person's name.
     const by = surface.env['SKEIN_ON_BEHALF_OF'] ?? '';
     const decided = await runs.review(run, {
       ...(decision === 'approve' && (await conflictResolutionOptions(flags, surface, runs.repository))),
+      ...(settings && dailyBudgetOptions(settings)),
+      onResume: (session) => sessions.push(session),
       task: spec.id,
       decision,
       comment: flags.text('message') ?? '',
@@ -116,12 +126,21 @@ async function decideChanges(
       ...(by === '' ? {} : { by }),
     });
     if (!decided.ok) {
+      await sessions.at(-1)?.ended;
       const earlier = at === 0 ? [] : [`the decision was recorded for ${ids.slice(0, at).join(', ')}`];
       throw new ProblemError({ ...decided.problem, details: [...decided.problem.details, ...earlier] });
     }
     view = decided.value;
     if (view.memory !== undefined) memoryReports.push(view.memory);
   }
+
+  const resumed = sessions.at(-1);
+  if (resumed !== undefined) {
+    const notes = unrepeatedFlagNotes(resumed.view());
+    const options = { fleet: runs, json, failOnOpen: settings?.failOnOpen === true, agentsFound: [], notes };
+    return superviseRun(resumed, createRunDisplay(surface, json), surface, options);
+  }
+
   const summary = await refreshSummary(runs, view, surface);
   const results = summary.tasks.filter(({ id }) => ids.includes(id));
   const next = nextCommands(summary);

@@ -236,7 +236,7 @@ it("passes a user's or a reviewer's rejection reason to a later task", async () 
   expect(textsOf(held.remembered)).toEqual([objection]);
   vi.stubEnv('SKEIN_ON_BEHALF_OF', 'Zoë <z@example.invalid>');
   const rejected = await runCommand(top, 'reject', '-m', 'never cache across branches');
-  expect(rejected.remembered).toMatchObject([{ author: 'reviewer/Zoe', text: rejection }]);
+  expect(rejected.remembered).toContainEqual(expect.objectContaining({ author: 'reviewer/Zoe', text: rejection }));
   await runCommand(top, 'run', '-m', 'Speed up the release workflow', ...CHECK, '--agent', 'cp "$SKEIN_TASK_FILE" task.json');
   expect(textsOf(JSON.parse(git(top, 'show', 'skein/2:task.json')).memories)).toEqual([objection, rejection]);
   expect(await shared(top)).toEqual([objection, rejection]);

@@ -86,6 +86,14 @@ export function conversationForAuthor(task: work.TaskRecord): string | null {
   return parts.length === 0 ? null : [introduction, ...parts].join('\n\n');
 }
 
+/** The comment of a person's rejection, until another change has answered it. */
+export function pendingRejection({ attempts }: work.TaskRecord): string | undefined {
+  const ended = attempts.findLast(
+    ({ outcome, role }) => role === undefined && outcome !== 'running' && outcome !== 'interrupted',
+  );
+  return ended?.violations.find(({ rule }) => rule === 'rejected-in-review')?.detail;
+}
+
 function isByPerson({ from, by }: work.TaskMessage): boolean {
   return from === 'person' && isPerson(by);
 }

@@ -203,6 +203,7 @@ export class Reviews {
       return this.#state.enqueue(withAttempt(task, approved), approved);
     }
 
+    this.#state.includeInSession(heldTask);
     this.#state.effects.audit({ kind: 'decision', body: { ...body, refused: ['rejected-in-review'] } });
     const violations: work.Violation[] = [{ rule: 'rejected-in-review', detail: comment }];
     const failure = `A person reviewed your change and rejected it:\n\n${comment}`;

@@ -10,7 +10,7 @@
  * instead of a new attempt.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import { allot, type Allotment, type Purpose, findExhaustedTime, findExhaustedLimit } from '../../../../core/budget/allowance.ts';
+import { allot, type Allotment, findExhaustedTime, findExhaustedLimit } from '../../../../core/budget/allowance.ts';
 import { formatExceededLimit } from '../../../../core/budget/limit-text.ts';
 import { hasPendingInput } from '../../agents/core/conversation.ts';
 import { isAgentHalted } from '../../agents/core/halted-agents.ts';
@@ -24,6 +24,7 @@ import type { ReadyTask, Task } from '../task-states.ts';
 import { toIdle, toReady } from '../task-transitions.ts';
 import { chooseNextAttempt } from '../../agents/core/rivals.ts';
 import { earlyTurnCount, evidenceTurn, nextCandidateAgent } from '../../agents/core/turns.ts';
+import { nextPurpose } from '../../plan/core/next-attempt.ts';
 import { Estimates } from '../../plan/core/routing/estimates.ts';
 import { type Route, stolenFrom } from '../../plan/core/routing/routes.ts';
 import { taskRoutes } from '../../plan/core/routing/task-agents.ts';
@@ -303,12 +304,6 @@ export class Scheduler {
 
 function needsNewAttempt(task: work.TaskRecord): boolean {
   return task.reviewer == null && !hasEditsInWorkspace(task);
-}
-
-function nextPurpose({ reviewer, attempts, state }: work.TaskRecord): Purpose {
-  if (reviewer != null) return 'review';
-  const last = attempts.at(-1);
-  return state === 'ready' && last?.outcome === 'interrupted' && last.resumable === true ? 'continuation' : 'attempt';
 }
 
 function countStart(dispatch: DispatchState, agent: string): void {

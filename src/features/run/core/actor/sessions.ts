@@ -67,11 +67,11 @@ export class RunSessions {
   }
 
   /**
-   * Starts a new session with new limits. `standings` are the agents' current reputations. If `reply` is set, the session only
-   * serves a person's reply to one task, so other tasks that were given up are not retried. With `isNextShare`, nobody asked for
+   * Starts a new session with new limits. `standings` are the agents' current reputations. If `reply` or `rejection` is set, the
+   * session only serves one task, so other tasks that were given up are not retried. With `isNextShare`, nobody asked for
    * the session, so it grants neither more time nor more attempts.
    */
-  resume({ limits, policy, tipTree, standings, reply, only, by, failOn, isNextShare }: work.Resume): void {
+  resume({ limits, policy, tipTree, standings, reply, rejection, only, by, failOn, isNextShare }: work.Resume): void {
     if (this.#state.run === null) return;
 
     const { only: _earlier, ...run } = this.#state.run;
@@ -124,7 +124,7 @@ export class RunSessions {
       this.#baselines.remeasure(run.tipTree ?? tipTree);
     }
 
-    if (reply === undefined && only === undefined && isNextShare !== true) this.#retryGivenUp();
+    if ((reply ?? rejection ?? only) === undefined && isNextShare !== true) this.#retryGivenUp();
   }
 
   #retryGivenUp(): void {

@@ -18,7 +18,8 @@ export async function runCommand(flags: Parsed, surface: Surface): Promise<ExitC
   const missingAgent = missingAgentProblem(prepared, flags);
   if (missingAgent !== null) return failWithEstimate(ready.value, missingAgent, surface, json);
 
-  if (prepared.refusal !== undefined) throw new ProblemError(prepared.refusal);
+  const refusal = prepared.refusal ?? prepared.costRefusal;
+  if (refusal !== undefined) throw new ProblemError(refusal);
   if ((flags.text('plan') ?? planId(prepared)) !== planId(prepared)) {
     throw new ProblemError({
       kind: 'refused',

@@ -75,7 +75,7 @@ export function awaitedUsageLimit(
 }
 
 /** Returns the names of the agents that could take a ready task's next step. The list is empty if that step needs no agent. */
-function nextAgents(
+export function nextAgents(
   run: work.RunRecord,
   tasks: readonly work.TaskRecord[],
   task: work.TaskRecord,
