@@ -1709,6 +1709,23 @@ export interface paths {
         readonly patch?: never;
         readonly trace?: never;
     };
+    readonly "/api/v1/runs/{run}/images/{name}": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** Get an image that is attached to the run's tasks or to a reply */
+        readonly get: operations["getAttachedImage"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
     readonly "/api/v1/runs/{run}/tasks/{task}/attempts/{attempt}/pictures": {
         readonly parameters: {
             readonly query?: never;
@@ -1958,6 +1975,23 @@ export interface paths {
         readonly put?: never;
         /** Start a new session of a run that has ended, which also retries the tasks that were given up */
         readonly post: operations["resumeRun"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/halts/{halt}/runs": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** List the runs that an active halt of the state directory has stopped. Lifting it does not resume them */
+        readonly get: operations["listHaltedRuns"];
+        readonly put?: never;
+        readonly post?: never;
         readonly delete?: never;
         readonly options?: never;
         readonly head?: never;
@@ -3240,6 +3274,25 @@ export interface components {
             readonly level?: "FROZEN" | "REDUCING" | "HALTED";
             readonly reason?: string;
         };
+        /** HaltedRun */
+        readonly HaltedRun: {
+            readonly run: string;
+            /** @description Of its first task */
+            readonly title: string;
+            /** @description Pass it to resume the run */
+            readonly session: number;
+            readonly unfinished: number;
+            /** @description In millionths of a USD */
+            readonly cost: {
+                readonly spent: number;
+                readonly limit: number | null;
+            };
+            readonly obstacle: string | null;
+        };
+        /** HaltedRuns */
+        readonly HaltedRuns: {
+            readonly runs: readonly components["schemas"]["HaltedRun"][];
+        };
         readonly HealMembersRequest: {
             /** @description Names of members, agents, clusters or sectors */
             readonly members?: readonly string[];
@@ -4079,10 +4132,19 @@ export interface components {
             /** @description The commands that continue the run, in order */
             readonly next: readonly string[];
             readonly startedBy: string | null;
+            /** @description Whether a halt refuses everything that would open, continue or deliver it */
+            readonly isHalted: boolean;
             readonly resume: {
                 readonly session: number;
                 /** @description Whether it continues only with a higher cost limit */
                 readonly needsCostMax: boolean;
+                /** @description Then the lowest limit that pays for one attempt */
+                readonly costMin?: number;
+                /**
+                 * @description A halt of the run or its agents must be lifted first
+                 * @constant
+                 */
+                readonly isHalted?: true;
             } | null;
         };
         /** RunChoice */
@@ -4124,6 +4186,8 @@ export interface components {
             /** @description In millionths of a USD */
             readonly costMax: number;
             readonly costDayMax: number | null;
+            /** @description Whether a halt keeps every run from starting */
+            readonly isHalted: boolean;
             /** @description Whether to suggest a reproduction: true unless `skein.yaml` switches it off */
             readonly reproduce: boolean;
         };
@@ -4150,6 +4214,12 @@ export interface components {
             readonly isDefaultLimit: boolean;
             /** @description Failed attempts after which a task is given up */
             readonly attemptsMax: number;
+            /** @description Of all tasks, if every attempt succeeds or fails. Reviews, conflicts and replies add to them */
+            readonly paidAttempts: {
+                readonly least: number;
+                readonly most: number;
+            };
+            readonly refusal: string | null;
             /** @description A separate attempt writes tests from each task */
             readonly reproduce: boolean;
             /** @description An agent reviews each change */
@@ -4186,7 +4256,7 @@ export interface components {
         };
         /**
          * RunTaskReply
-         * @description Needs `text` or `comments`
+         * @description Needs `text`, `comments` or `images`
          */
         readonly RunTaskReply: {
             readonly text?: string;
@@ -4468,14 +4538,17 @@ export interface components {
                 readonly text: string;
                 readonly at: string;
             }[];
-            /** @description `messages`, with the agent's last words in each round */
+            /** @description `messages`, with the names of their images, the rejections, and the agent's last words in each round */
             readonly conversation: readonly {
                 /** @enum {string} */
                 readonly from: "agent" | "person";
                 readonly by: string;
                 readonly text: string;
                 readonly at: string;
+                readonly images?: readonly string[];
             }[];
+            /** @description The names of the images that its run was started with */
+            readonly images: readonly string[];
             /** @description The ids of the original task and its follow-ups, oldest first */
             readonly rounds: readonly string[];
             readonly next: string;
@@ -7520,6 +7593,30 @@ export interface operations {
             readonly default: components["responses"]["Problem"];
         };
     };
+    readonly getAttachedImage: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly run: string;
+                readonly name: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["Image"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
     readonly listPictures: {
         readonly parameters: {
             readonly query?: never;
@@ -7901,6 +7998,29 @@ export interface operations {
                 };
                 content: {
                     readonly "application/json": components["schemas"]["ResumedRun"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly listHaltedRuns: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly halt: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["HaltedRuns"];
                 };
             };
             readonly default: components["responses"]["Problem"];

@@ -58,8 +58,8 @@ describe.skipIf(!hasCluster || noChromium)('with PostgreSQL, NATS and Chromium, 
     await ui.see('halt/1 of the cluster', '.inbox-card');
     await ui.shot('inbox-halted');
     expect((await skein(cluster, ['halt', '--list', ...remote(cluster)])).json.halts).toMatchObject([{ level: 'HALTED' }]);
-    await ui.press('Resume…', '.halted');
-    await ui.press('Resume');
+    await ui.press('Lift halt…', '.halted');
+    await ui.press('Lift halt');
     await ui.see('halt/1 is lifted', '.toasts');
     await ui.page.waitForSelector('.halted', { state: 'detached' });
     await nodes[1].send(Order, { cents: 1, note: 'after' });

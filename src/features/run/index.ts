@@ -121,7 +121,7 @@ export { Deliveries, type Delivered, readRunLedger } from './delivery/deliveries
 export { addTask, addTasks, cancelTask } from './delivery/edit-tasks.ts';
 export { sendSigned, resolvePersonName } from './delivery/signed-commands.ts';
 export { mergeIntoRun } from './delivery/merge-into-run.ts';
-export type { isImageFile, readImageFile, readPicture, readPictureList } from './history/stored-pictures.ts';
+export type { isImageFile, readImageFile, readPicture, readPictureList, readStoredImage } from './history/stored-pictures.ts';
 export type { storeImages, withImageFiles } from './tasks/attached-images.ts';
 export { catchProblem, openTask, type ReplySite, replyToTask } from './delivery/reply-to-task.ts';
 export { editedCheckouts, removeCheckouts } from './delivery/task-checkout.ts';

@@ -168,6 +168,7 @@ export { waitingLines } from './waiting-tasks.ts';
 export { readDiff } from './diff/diff.ts';
 export { diffPage } from './diff/diff-page.ts';
 export { FILE_ROLES, fileRole, isFolded } from './folded-files.ts';
+export { haltsCoveringRun } from './summary.ts';
 export { taskConversation } from './task-conversation.ts';
 export { deliveredTasks, wholeTaskDocument, wholeTaskDocuments } from './whole-tasks.ts';
 export { collapsedLines, groupTasks, type TaskGroups } from './collapsed-tasks.ts';

@@ -392,7 +392,7 @@ function limitsDocument(limits: work.Limits): RunSummary['limits'] {
  * The active halts that apply to the run: those of everything, of this run and of its declared scopes. While it has unfinished
  * tasks, the halts of its agents apply too. A finished run has none.
  */
-function haltsCoveringRun({ run, tasks }: RunView, halts: readonly HaltRow[]): RunSummary['halts'] {
+export function haltsCoveringRun({ run, tasks }: RunView, halts: readonly HaltRow[]): RunSummary['halts'] {
   const { spec } = run;
   const isAllDone = tasks.every(({ state }) => state === 'landed' || state === 'open' || state === 'failed');
   const agentScopes = isAllDone ? [] : spec.agents.flatMap(({ name, scopes = [] }) => [`agent/${name}`, ...scopes]);

@@ -1,10 +1,9 @@
 /** Puts together what people and the agent said in all rounds of a task. */
 import type { work } from '../../core/contracts/index.ts';
-import { textWithImages } from '../../features/run/verdict/evidence-display.ts';
 
-export type ConversationEntry = Pick<work.TaskMessage, 'from' | 'by' | 'text' | 'at'>;
+export type ConversationEntry = Pick<work.TaskMessage, 'from' | 'by' | 'text' | 'at' | 'images'>;
 
-/** The questions and replies, and the agent's message with each change that a person could see. Oldest first. */
+/** The questions, replies and rejections, and the agent's message with each change that a person could see. Oldest first. */
 export function taskConversation(rounds: readonly work.TaskRecord[]): ConversationEntry[] {
   // A follow-up inherits the messages and continues the attempt numbers, but the agent's last words stay with their attempts.
   const { messages = [] } = rounds.at(-1)!;
@@ -20,8 +19,17 @@ export function taskConversation(rounds: readonly work.TaskRecord[]): Conversati
         at: startedAt + (durationMs ?? 0),
       })),
   );
-  return [...messages, ...lastWords]
+  // Only the ledger has the name of the person.
+  const rejections = rounds
+    .flatMap(({ attempts }) => attempts)
+    .flatMap(({ violations: [first], fence, startedAt, endedAt }) =>
+      first?.rule === 'rejected-in-review'
+        ? { from: 'person' as const, by: 'Rejected in review', text: first.detail, fence: fence + 1, at: endedAt ?? startedAt }
+        : [],
+    );
+  const entries: readonly (ConversationEntry & { readonly fence?: number })[] = [...rejections, ...messages, ...lastWords];
+  return entries
     .filter(({ text }) => text !== '')
     .toSorted((a, b) => (a.fence ?? Number.MAX_SAFE_INTEGER) - (b.fence ?? Number.MAX_SAFE_INTEGER))
-    .map((message) => ({ from: message.from, by: message.by, text: textWithImages(message), at: message.at }));
+    .map(({ from, by, text, at, images }) => ({ from, by, text, at, ...(images && { images }) }));
 }

@@ -114,7 +114,10 @@ describe.skipIf(noChromium)('with Chromium, the pictures of a change', { timeout
     await ui.see('Sketch.png', '.image-picker');
     await ui.checkScreen('runs-reply-image');
     await ui.press('Send');
-    await ui.see(/Attached: sketch-[0-9a-f]{8}\.png/, '.conversation');
+    await ui.page
+      .locator('.conversation-log')
+      .getByAltText(/sketch-[0-9a-f]{8}\.png/)
+      .waitFor();
     await expectAgentGotImage('1');
   });
 

@@ -37,6 +37,7 @@ describe('the HTTP API for starting runs', { timeout: 240_000 }, () => {
       agents: [{ name: 'script', description: 'Follows a script' }, { name: 'absent' }],
       files: ['tasks.md'],
       costMax: 5_000_000,
+      isHalted: false,
     });
     write('skein.yaml', 'agents: [');
     expect((await api.get('/run-options')).body.detail).toContain('skein.yaml');
@@ -177,10 +178,12 @@ describe('the HTTP API for starting runs', { timeout: 240_000 }, () => {
     write('more.md', '- [ ] Write three (id: three)\n- [ ] Write four (id: four, needs: three)\n');
     const choice = { file: 'more.md', costMax: 250_000 };
     expect((await start(choice, (await plan(choice)).body.plan, 'b')).body).toEqual({ run: '3' });
-    await expect.poll(async () => (await api.get('/runs/3')).body.resume, SLOWLY).toEqual({ session: 1, needsCostMax: true });
+    await expect
+      .poll(async () => (await api.get('/runs/3')).body.resume, SLOWLY)
+      .toEqual({ session: 1, needsCostMax: true, costMin: 500_000 });
     await scene.ends('3', 'landed', 'ready');
     const resume = (body: object) => api.post('/runs/3/resume', { session: 1, ...body }, OPERATOR);
-    expect((await resume({})).body.detail).toBe('run 3 has reached its limit of 0.25 USD');
+    expect((await resume({})).body.detail).toContain('so the limit must be at least 0.50 USD');
     expect((await resume({ costMax: 6_000_000 })).status).toBe(403);
     const answers = await Promise.all([resume({ costMax: 1_000_000 }), resume({ costMax: 1_000_000 })]);
     expect(answers.map(({ body }) => body)).toEqual(answers.map(() => ({ run: '3', session: 2 })));

@@ -23,10 +23,13 @@ export async function readPictureList(repository: string, run: string, { list }:
 }
 
 export async function readPicture(repository: string, run: string, { before, after }: work.ChangedPicture): Promise<ImagePair> {
-  const blobs = fileBlobs(repositoryPlaces(repository).blobs(run));
-  const read = async (image: BlobRef | null): Promise<ShownImage | null> =>
-    image && blobs.get(image).then(toShownImage, (error: unknown) => omit(errorMessage(error)));
+  const read = async (image: BlobRef | null): Promise<ShownImage | null> => image && readStoredImage(repository, run, image);
   return { before: await read(before), after: await read(after) };
+}
+
+export function readStoredImage(repository: string, run: string, image: BlobRef): Promise<ShownImage> {
+  const blobs = fileBlobs(repositoryPlaces(repository).blobs(run));
+  return blobs.get(image).then(toShownImage, (error: unknown) => omit(errorMessage(error)));
 }
 
 export function isImageFile({ path, binary }: ChangedFile): boolean {

@@ -1,5 +1,6 @@
 /** The console's components for signing in with the identity provider, signing out, and registering and using passkeys. */
 import type { Recover } from './api.ts';
+import { discardAllDrafts } from './drafts.ts';
 import {
   type Area,
   call,
@@ -62,7 +63,12 @@ function Account(): View {
   const { data } = useFetch<Methods>('/auth/methods');
   const { problem, start } = useAction();
   // Reload after signing out, so that no data stays in the page.
-  const signOut = (): unknown => start(() => post('/auth/logout').then(() => location.reload()));
+  const signOut = (): unknown =>
+    start(() =>
+      post('/auth/logout')
+        .then(discardAllDrafts)
+        .then(() => location.reload()),
+    );
   return (
     <>
       {data?.passkeys === true && roles.includes('approver') && <Passkeys />}

@@ -8,6 +8,7 @@ import { useLayoutEffect } from 'preact/hooks';
 import { recoveries, signedOut } from './api.ts';
 import type { Area } from './area.ts';
 import { Load } from './components/states.tsx';
+import { discardOthersDrafts } from './drafts.ts';
 import type { View } from './format.ts';
 import { Brand, Frame, availableSections } from './frame.tsx';
 import { useData } from './resources.ts';
@@ -29,6 +30,11 @@ function App(): View {
 
 function SignedIn(): View {
   const server = useData(endpoint('/server'), SESSION_MS);
+  const home = server.data?.home;
+  const person = server.data?.person.name;
+  useLayoutEffect(() => {
+    if (home !== undefined && person !== undefined) void discardOthersDrafts(home, person);
+  }, [home, person]);
   if (server.data === undefined) {
     return (
       <main class="gate">

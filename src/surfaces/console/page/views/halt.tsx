@@ -2,6 +2,7 @@
  * The halt button, its dialog, and the banner of active halts. A halt is an operator's order that stops a scope, such as one
  * fleet or everything, until it is resumed.
  */
+import { openFormDraft } from '../form-drafts.ts';
 import { displayName, withDisplayNames } from '../../../../core/structures/plain-names.ts';
 import { Store, useStore } from '../store.ts';
 import {
@@ -28,6 +29,7 @@ import {
   type View,
   escapeInvisible,
 } from '../ui.ts';
+import { HaltedRuns, resumeChosenRuns } from './runs/runs-halted.tsx';
 import './halt.css';
 
 export type Halt = Schema<'Halt'>;
@@ -81,14 +83,25 @@ export function Resume({ halt }: { readonly halt: Halt }): View {
     over
       ? `${halt.id} is lifted.${still.length === 0 ? '' : ` Still in force: ${still.join(', ')}.`}`
       : `${halt.id} is still active: ${confirmed.length} of ${needs} operators have confirmed. The others run ${halt.next} with their keys.`;
-  const body = `${haltTitle(halt)} ${orderedBy(halt)}. Once the halt is lifted, work continues${halt.cluster ? ' on every node' : ''}.`;
-  const run = (reason: string): Promise<Resumed> =>
-    post('/halts/{halt}/resume', { halt: halt.id }, { reason, cluster: halt.cluster });
+  const body = (
+    <>
+      <p>
+        {haltTitle(halt)} {orderedBy(halt)}. Once the halt is lifted, work can start again{halt.cluster && ' on every node'}
+        {halt.scope.startsWith('run/') ? '.' : ', and fleets continue by themselves.'}
+      </p>
+      {!halt.cluster && <HaltedRuns halt={halt.id} />}
+    </>
+  );
+  const run = async (reason: string, fields: Readonly<Record<string, string>>): Promise<Resumed> => {
+    const lifted = await post('/halts/{halt}/resume', { halt: halt.id }, { reason, cluster: halt.cluster });
+    await resumeChosenRuns(fields);
+    return lifted;
+  };
   return (
     <Action
-      label="Resume…"
+      label="Lift halt…"
       role="approver"
-      confirm={{ title: `Lift ${halt.id}?`, body, comment: 'optional' }}
+      confirm={{ title: `Lift ${halt.id}?`, body, comment: 'optional', draft: `lift ${halt.cluster} ${halt.id}` }}
       run={run}
       done={done}
     />
@@ -143,14 +156,19 @@ function HaltButton(): View {
 function HaltDialog({ first, close }: { readonly first: string; readonly close: () => void }): View {
   const [scope, setScope] = useState(first);
   const [level, setLevel] = useState<'REDUCING' | 'HALTED'>('HALTED');
-  const [reason, setReason] = useState('');
+  const draft = openFormDraft('halt');
+  const reason = useStore(draft).fields['reason'] ?? '';
   const [report, setReport] = useState<Report | null>(null);
   const availableScopes = useData(endpoint('/halts/plan', { scope: 'global' })).data?.scopes ?? [];
   const plan = useData(endpoint('/halts/plan', { scope }));
   const { isPending, problem, start } = useAction();
   const missingRoleReason = useMissingRoleReason('operator');
   const inputValue = (event: Event): string => (event.target as HTMLInputElement).value;
-  const submitHalt = (): void => void start(async () => setReport(await post('/halts', {}, { scope, level, reason })));
+  const submitHalt = (): void =>
+    void start(async () => {
+      setReport(await post('/halts', {}, { scope, level, reason }));
+      await draft.clear();
+    });
   const form = (
     <>
       <fieldset>
@@ -177,7 +195,7 @@ function HaltDialog({ first, close }: { readonly first: string; readonly close: 
       </label>
       <label class="field">
         Reason (optional)
-        <input maxlength={500} onInput={(event: Event) => setReason(inputValue(event))} />
+        <input maxlength={500} value={reason} onInput={(event: Event) => draft.write('reason', inputValue(event))} />
       </label>
       <Load of={plan}>{planText}</Load>
       {missingRoleReason !== '' && <Notice>{missingRoleReason}</Notice>} {problem !== null && <Failure problem={problem} />}
@@ -204,11 +222,11 @@ function HaltDialog({ first, close }: { readonly first: string; readonly close: 
 function planText({ cluster, participants, resumeNeeds, roles, serverCanResume }: Plan): Content {
   const names = participants.map(({ name, live }) => (live ? name : `${name} (not running)`));
   const reach = cluster ? `The order goes to ${plural(names.length, 'node')}` : 'It reaches';
-  const keys = `To resume, ${plural(resumeNeeds, 'operator')} (${roles.join(', ')}) must sign`;
+  const keys = `To lift it, ${plural(resumeNeeds, 'operator')} (${roles.join(', ')}) must sign`;
   const resume = !serverCanResume
     ? `${keys} on the command line. This console cannot.`
     : resumeNeeds === 1
-      ? 'An approver can resume it here.'
+      ? 'An approver can lift it here.'
       : `${keys}. This console counts as one.`;
   const reachText =
     names.length === 0

@@ -1,4 +1,5 @@
 /** The buttons that correct and erase one memory, for the Memory view and an end user's page. */
+import { discardDraft } from '../drafts.ts';
 import { Action, Clipped, post, type Schema, toast, type View } from '../ui.ts';
 
 interface Props {
@@ -13,6 +14,7 @@ export function MemoryActions({ id, text, place }: Props): View {
     const duplicates = changed.length > 1 ? ', with its duplicates' : '';
     toast([`${done}${duplicates}.`, ...remaining].join(' '), remaining.length > 0 ? 'bad' : undefined);
   };
+  const draft = `correct memory ${id}`;
   const correction = (
     <>
       <label class="field">
@@ -38,7 +40,7 @@ export function MemoryActions({ id, text, place }: Props): View {
       <Action
         label="Correct…"
         role="operator"
-        confirm={{ title: 'Correct this memory?', body: correction }}
+        confirm={{ title: 'Correct this memory?', body: correction, draft }}
         run={async (_, { text: corrected = '' }) =>
           report('Corrected', await post('/memories/{id}/revise', { id }, { ...place, text: corrected }))
         }
@@ -48,7 +50,10 @@ export function MemoryActions({ id, text, place }: Props): View {
         role="operator"
         kind="danger"
         confirm={{ title: 'Erase this memory?', body: erasure }}
-        run={async () => report('Erased', await post('/memories/{id}/erase', { id }, place))}
+        run={async () => {
+          report('Erased', await post('/memories/{id}/erase', { id }, place));
+          await discardDraft(draft);
+        }}
       />
     </div>
   );

@@ -28,13 +28,13 @@ export const Reply = Type.Object(
 
 export const RunReply = Type.Object(
   { ...Reply.properties, images: Type.Optional(UploadedImages) },
-  { title: 'RunTaskReply', description: 'Needs `text` or `comments`', additionalProperties: false },
+  { title: 'RunTaskReply', description: 'Needs `text`, `comments` or `images`', additionalProperties: false },
 );
 
-/** The reply as Markdown. Throws 422 if it is empty or too long. */
-export function formatReply({ text, comments = [] }: Static<typeof Reply>): string {
+/** The reply as Markdown. Throws 422 if it is too long, or is empty and has no images. */
+export function formatReply({ text, comments = [], images = [] }: Static<typeof RunReply>): string {
   const reply = [...(text === undefined ? [] : [text]), ...comments.map(formatComment)].join('\n\n');
-  if (reply === '') throw new ApiError(422, 'invalid-request', 'a reply needs "text" or "comments"');
+  if (reply === '' && images.length === 0) throw new ApiError(422, 'invalid-request', 'a reply needs "text" or "comments"');
   if (reply.length <= work.REPLY_CHARS_MAX) return reply;
   const detail = `nothing was sent: the reply has ${reply.length} characters with its quoted lines, and the limit is ${work.REPLY_CHARS_MAX}`;
   throw new ApiError(422, 'invalid-request', detail);

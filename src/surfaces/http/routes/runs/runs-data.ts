@@ -27,7 +27,7 @@ import type { ApiContext } from '../../context.ts';
 import { notFound, unwrap } from '../../errors.ts';
 import type { HeldChange, RunRow } from './runs-schemas.ts';
 import { runProgress, type RunProgress } from '../../../../features/run/delivery/dismissals.ts';
-import { currentRound, groupRounds } from '../../../../features/run/task-rounds.ts';
+import { currentRound, groupRounds, rejectionNote } from '../../../../features/run/task-rounds.ts';
 import { conflictText } from '../../../shared/change-notes.ts';
 
 export const RUN_PARAMS = { run: Type.String({ pattern: '^[1-9][0-9]{0,8}$' }) };
@@ -160,7 +160,7 @@ function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
     const { agent = '', endedAt = null, startedAt = record.startedAt } = attempts.at(-1) ?? {};
     const reasons = needsReview.map(({ kind, detail }) => `${kind}: ${detail}`).join('\n');
     const needs = state === 'waiting' ? spec.needs.filter((id) => !landed.has(id)) : [];
-    const waitOrDetail = needs.length > 0 ? `waits for ${needs.join(', ')}` : taskDetailText(task.detail);
+    const waitOrDetail = needs.length > 0 ? `waits for ${needs.join(', ')}` : taskDetailText(task.detail) || rejectionNote(task);
     // The detail depends on the task's state: the reasons for review if it is held, the agent's question if it needs input, and
     // its unfinished dependencies if it is waiting. Otherwise it is the stored detail.
     const detail = state === 'held' ? reasons : state === 'needs-input' ? messages!.at(-1)!.text : waitOrDetail;

@@ -1,15 +1,23 @@
 /**
  * The routes that show a change's images before and after it: the pictures that its checks took, and the image files of its diff.
+ * They also show the images that people have attached.
  * An image is a `data:` URL inside JSON, so nothing that an agent wrote is ever served as a document of the console's origin.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { Type } from '../../../../core/protocol/index.ts';
-import { isImageFile, readImageFile, readPicture, readPictureList } from '../../../../features/run/history/stored-pictures.ts';
+import {
+  isImageFile,
+  readImageFile,
+  readPicture,
+  readPictureList,
+  readStoredImage,
+} from '../../../../features/run/history/stored-pictures.ts';
 import { attemptEvidence } from '../../../shared/task-evidence.ts';
 import type { ApiContext } from '../../context.ts';
 import { notFound } from '../../errors.ts';
 import { type Route, route } from '../../route.ts';
 import { ATTEMPT_PARAMS, ATTEMPT_PATH, type AttemptAddress, CUMULATIVE, findAttempt, findChange } from './runs-attempts.ts';
+import { findRun, RUN_PARAMS } from './runs-data.ts';
 import { Count, orNull, Text } from './runs-schemas.ts';
 
 const Image = Type.Object(
@@ -33,6 +41,22 @@ const Picture = Type.Object(
 );
 
 export const PICTURE_ROUTES: readonly Route[] = [
+  route({
+    id: 'getAttachedImage',
+    method: 'GET',
+    path: '/runs/:run/images/:name',
+    summary: "Get an image that is attached to the run's tasks or to a reply",
+    role: 'viewer',
+    params: Type.Object({ ...RUN_PARAMS, name: Text }),
+    response: Image,
+    async handle({ context, params: { run, name } }) {
+      const { view, fleet: runs } = await findRun(context, run);
+      const owners = [view.run.spec, ...view.tasks.flatMap(({ messages = [] }) => messages)];
+      const image = owners.flatMap(({ images = [] }) => images).find((one) => one.name === name);
+      if (image === undefined) throw notFound(`run ${run} has no image ${name}`);
+      return readStoredImage(runs.repository, run, image);
+    },
+  }),
   route({
     id: 'listPictures',
     method: 'GET',

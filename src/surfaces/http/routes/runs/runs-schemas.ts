@@ -158,9 +158,15 @@ export const Run = Type.Object(
     alerts: Texts,
     next: Type.Array(Text, { description: 'The commands that continue the run, in order' }),
     startedBy: orNull(Type.String({ description: 'The person who started it through the API' })),
+    isHalted: Type.Boolean({ description: 'Whether a halt refuses everything that would open, continue or deliver it' }),
     resume: orNull(
       Type.Object(
-        { session: Count, needsCostMax: Type.Boolean({ description: 'Whether it continues only with a higher cost limit' }) },
+        {
+          session: Count,
+          needsCostMax: Type.Boolean({ description: 'Whether it continues only with a higher cost limit' }),
+          costMin: Type.Optional(Type.Integer({ description: 'Then the lowest limit that pays for one attempt' })),
+          isHalted: Type.Optional(Type.Literal(true, { description: 'A halt of the run or its agents must be lifted first' })),
+        },
         { description: 'Set if resuming it through the API would continue its work' },
       ),
     ),
@@ -224,7 +230,10 @@ export const Task = Type.Object(
     messages: Type.Array(Message, {
       description: 'The questions of its agent and the replies of people, oldest first',
     }),
-    conversation: Type.Array(Message, { description: "`messages`, with the agent's last words in each round" }),
+    conversation: Type.Array(Type.Object({ ...Message.properties, images: Type.Optional(Texts) }), {
+      description: "`messages`, with the names of their images, the rejections, and the agent's last words in each round",
+    }),
+    images: Type.Array(Text, { description: 'The names of the images that its run was started with' }),
     rounds: Type.Array(Text, { description: 'The ids of the original task and its follow-ups, oldest first' }),
     next: Text,
     attempts: Type.Array(

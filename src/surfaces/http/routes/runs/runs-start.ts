@@ -16,7 +16,7 @@ import { CHOICE, Choice, choiceArguments, costArguments, CostMax, offeredAgents,
 import { allDigests, findRun, RUN_PARAMS } from './runs-data.ts';
 import { Count, orNull, Text, Texts } from './runs-schemas.ts';
 import { UPLOAD_BYTES_MAX, withUploadedImages } from './uploaded-images.ts';
-import { runCostLimit, reachedCostLimits } from '../../../../features/run/plan/cost-limits.ts';
+import { isHalted } from './runs-halted.ts';
 
 const FILES_MAX = 200;
 const closed = { additionalProperties: false } as const;
@@ -32,6 +32,11 @@ const Plan = Type.Object(
     costMax: orNull(Usd),
     isDefaultLimit: Type.Boolean({ description: 'The default limit counts only the costs that agents report or declare' }),
     attemptsMax: Type.Integer({ description: 'Failed attempts after which a task is given up' }),
+    paidAttempts: Type.Object(
+      { least: Count, most: Count },
+      { description: 'Of all tasks, if every attempt succeeds or fails. Reviews, conflicts and replies add to them' },
+    ),
+    refusal: orNull(Type.String({ description: 'Why this plan cannot be started' })),
     reproduce: Type.Boolean({ description: 'A separate attempt writes tests from each task' }),
     reviewer: Type.Boolean({ description: 'An agent reviews each change' }),
     candidates: Type.Integer({ description: 'Attempts that compete for each task' }),
@@ -64,6 +69,7 @@ export const RUN_START_ROUTES: readonly Route[] = [
         filesTotal: Count,
         costMax: Usd,
         costDayMax: orNull(Usd),
+        isHalted: Type.Boolean({ description: 'Whether a halt keeps every run from starting' }),
         reproduce: Type.Boolean({ description: 'Whether to suggest a reproduction: true unless `skein.yaml` switches it off' }),
       },
       { title: 'RunOptions' },
@@ -73,7 +79,8 @@ export const RUN_START_ROUTES: readonly Route[] = [
       const agents = offeredAgents(context, person, configuration);
       const { repository, costMax, costDayMax, reproduce = true } = configuration;
       const files = await listTaskFiles(repository);
-      return { agents, files: files.slice(0, FILES_MAX), filesTotal: files.length, costMax, costDayMax, reproduce };
+      const limits = { costMax, costDayMax, isHalted: await isHalted((await context.repository())!, []) };
+      return { agents, files: files.slice(0, FILES_MAX), filesTotal: files.length, ...limits, reproduce };
     },
   }),
   route({
@@ -145,17 +152,11 @@ export const RUN_START_ROUTES: readonly Route[] = [
     handle: ({ context, person, params: { run }, body: { session, costMax } }) =>
       shareWhilePending(context, `${run} ${session} ${costMax}`, async () => {
         const { view, runId } = await findRun(context, run);
-        const { sittings, reason, spec } = view.run;
+        const { sittings } = view.run;
         if (runId !== undefined) {
           throw new ApiError(409, 'refused', `run ${run} belongs to a fleet`, { next: "Reply to the fleet's task instead." });
         }
         if (sittings !== session) throw new ApiError(409, 'refused', `run ${run} has been continued in the meantime`);
-        const limit = runCostLimit(spec.limits) ?? 0;
-        if (reason === 'budget' && reachedCostLimits(spec, view.run.spent).isOwn && (costMax ?? 0) <= limit) {
-          throw new ApiError(409, 'refused', `run ${run} has reached its limit of ${limit / 1e6} USD`, {
-            next: 'Give it a higher limit.',
-          });
-        }
         const flags = costMax === undefined ? [] : [...costArguments(await readConfiguration(context), costMax), '--yes'];
         const effect = async (): Promise<{ run: string; session: number } | undefined> => {
           const { sittings: latest } = (await findRun(context, run)).view.run;
@@ -175,7 +176,7 @@ async function shareWhilePending<T>(context: ApiContext, key: string, work: () =
 }
 
 function toPlanResponse(planned: PlanDocument): Static<typeof Plan> {
-  const { limits, agentsAtOnce, sandbox, notes, evidence } = planned;
+  const { limits, agentsAtOnce, sandbox, notes, evidence, refusal } = planned;
   return {
     plan: planned.id!,
     commit: planned.base.commit,
@@ -189,11 +190,13 @@ function toPlanResponse(planned: PlanDocument): Static<typeof Plan> {
     costMax: limits.costMax ?? limits.all?.cost ?? null,
     isDefaultLimit: limits.costMax === null,
     attemptsMax: limits.attemptsMax,
+    paidAttempts: { least: planned.attemptsLeast ?? planned.tasks.length, most: planned.attemptsMost },
+    refusal: refusal?.what ?? null,
     reproduce: (evidence?.reproduce ?? false) !== false,
     reviewer: planned.reviewer !== undefined,
     candidates: evidence?.candidates ?? 1,
     agentsAtOnce,
     sandbox,
-    notes,
+    notes: notes.filter((note) => note !== refusal?.what),
   };
 }

@@ -77,7 +77,12 @@ export async function describeTask(
     addedBy: task.addedBy ?? null,
     cancelledBy: task.cancelledBy ?? null,
     messages: summary.messages ?? [],
-    conversation: taskConversation(rounds).map((entry) => ({ ...entry, at: iso(entry.at) })),
+    conversation: taskConversation(rounds).map(({ images, ...entry }) => ({
+      ...entry,
+      at: iso(entry.at),
+      ...(images && { images: images.map(({ name }) => name) }),
+    })),
+    images: (view.run.spec.images ?? []).map(({ name }) => name),
     next: summary.next ?? '',
     attempts: rounds.flatMap((round) => describeAttempts(view, round, live)),
   };

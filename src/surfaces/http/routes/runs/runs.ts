@@ -39,7 +39,9 @@ import { RUN_START_ROUTES } from './runs-start.ts';
 import { Count, HeldChange, Run, RunRow, Task, TaskRow, Text, GROUPED } from './runs-schemas.ts';
 import { wholeTasks } from '../../../../features/run/task-rounds.ts';
 import { describeTask, taskRow } from './runs-task.ts';
-import { reachedCostLimits } from '../../../../features/run/plan/cost-limits.ts';
+import { runHaltScopes } from '../../../../features/run/delivery/recheck.ts';
+import { findShortfall } from '../../../../features/run/plan/cost-shortfall.ts';
+import { HALTED_RUN_ROUTES, isHalted } from './runs-halted.ts';
 
 /** A graph with more tasks than this is sent without their titles. */
 const TITLES_MAX = 240;
@@ -115,7 +117,7 @@ export const RUN_ROUTES: readonly Route[] = [
         columnOf(params.run, originalId(task), displayedState(summary.phase, displayedTaskState(task))),
       );
       return {
-        ...toRunResponse(found, summary, places),
+        ...toRunResponse(found, summary, places, await isHalted(runs, runHaltScopes(found.view))),
         columns: countColumns(columns),
       };
     },
@@ -191,6 +193,7 @@ export const RUN_ROUTES: readonly Route[] = [
   ...RUN_ACTION_ROUTES,
   ...FINISH_ROUTES,
   ...RUN_START_ROUTES,
+  ...HALTED_RUN_ROUTES,
 ];
 
 function filterTasks(
@@ -209,6 +212,7 @@ function toRunResponse(
   { view, runId }: RunSnapshot,
   summary: RunSummary,
   places: RunPlaces,
+  isRunHalted: boolean,
 ): Omit<Static<typeof Run>, 'columns'> {
   const { run, phase, reason, startedAt, endedAt, landed, cost, limits, halts } = summary;
   const states: Record<string, number> = {};
@@ -250,12 +254,27 @@ function toRunResponse(
     ],
     next,
     startedBy: view.run.spec.startedBy ?? null,
-    resume: mayResume
-      ? {
-          session: view.run.sittings,
-          needsCostMax: view.run.reason === 'budget' && reachedCostLimits(view.run.spec, view.run.spent).isOwn,
-        }
-      : null,
+    isHalted: isRunHalted,
+    resume: mayResume ? describeResume(view, summary, places, isRunHalted) : null,
+  };
+}
+
+function describeResume(
+  view: RunView,
+  summary: RunSummary,
+  places: RunPlaces,
+  isRunHalted: boolean,
+): Static<typeof Run>['resume'] {
+  const { sittings, reason, held = [] } = view.run;
+  const shortfall = findShortfall(view, places.dismissed);
+  const costMin = shortfall?.limit.scope === 'run' ? shortfall.costMin : undefined;
+  // `held` has the halted scopes of the agents that the remaining tasks were waiting for.
+  const areAgentsHalted = reason === 'killed' && summary.halts.some(({ scope }) => held.includes(scope));
+  return {
+    session: sittings,
+    needsCostMax: costMin !== undefined,
+    ...(costMin !== undefined && { costMin }),
+    ...((isRunHalted || areAgentsHalted) && { isHalted: true as const }),
   };
 }
 

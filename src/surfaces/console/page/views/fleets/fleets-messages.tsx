@@ -90,7 +90,11 @@ export function SendMessage({ fleet }: { readonly fleet: Fleet }): View {
     );
     navigate(messageLink(fleet.name, id));
   };
-  const confirm = { title: `Send a message to ${fleet.name}`, body: <SendFields fleet={fleet.name} /> };
+  const confirm = {
+    title: `Send a message to ${fleet.name}`,
+    body: <SendFields fleet={fleet.name} />,
+    draft: `send ${fleet.name}`,
+  };
   return (
     <Action
       label="Send…"

@@ -243,7 +243,7 @@ function messageActions(fleet: string, { correlation: id, awaited }: History, di
         label="Signal…"
         role="operator"
         disabled={disabled}
-        confirm={{ title: 'Send a signal', body: fields }}
+        confirm={{ title: 'Send a signal', body: fields, draft: `signal ${fleet} ${id}` }}
         run={signal}
         done={signalled}
       />

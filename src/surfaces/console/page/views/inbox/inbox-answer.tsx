@@ -1,4 +1,5 @@
 /** The form with which a person answers a request in the inbox. Its fields follow the JSON Schema of the contract's result. */
+import { openFormDraft, useDraftedForm } from '../../form-drafts.ts';
 import {
   Action,
   escapeInvisible,
@@ -40,11 +41,19 @@ interface Field {
 export function AnswerForm({ question }: { readonly question: Question }): View {
   const { fleet, member, id, type, role, people } = question;
   const { isPending, problem, start } = useAction();
+  const draft = openFormDraft(`answer ${fleet} ${member} ${id}`);
+  const form = useDraftedForm(draft);
   const missingRole = useMissingRoleReason(role);
   const me = useSession().person.name;
   const refusal = people?.includes(me) === false ? `Only ${people.join(', ')} may answer. You are ${me}.` : missingRole;
-  const send = (body: { value: unknown } | { decline: string }): Promise<unknown> =>
-    post(`/fleets/{fleet}/questions/{member}/{id}/${role === 'approver' ? 'decide' : 'answer'}`, { fleet, member, id }, body);
+  const send = async (body: { value: unknown } | { decline: string }): Promise<void> => {
+    await post(
+      `/fleets/{fleet}/questions/{member}/{id}/${role === 'approver' ? 'decide' : 'answer'}`,
+      { fleet, member, id },
+      body,
+    );
+    await draft.clear();
+  };
   const answer = (read: () => unknown): void => {
     if (refusal !== '') {
       toast(refusal, 'idle');
@@ -67,7 +76,7 @@ export function AnswerForm({ question }: { readonly question: Question }): View 
   };
   const state = { 'aria-disabled': refusal !== '', 'aria-busy': isPending };
   return (
-    <form class="stack" onSubmit={submit}>
+    <form ref={form} class="stack" onSubmit={submit}>
       {fields.map((field, i) => (
         <label class="field" key={i}>
           {escapeInvisible(field.label)}
@@ -92,7 +101,12 @@ export function AnswerForm({ question }: { readonly question: Question }): View 
               label="Decline…"
               role={role}
               disabled={refusal !== '' && refusal}
-              confirm={{ title: 'Decline this request?', body: 'The sender gets your name and comment.', comment: 'optional' }}
+              confirm={{
+                title: 'Decline this request?',
+                body: 'The sender gets your name and comment.',
+                comment: 'optional',
+                draft: `decline ${fleet} ${member} ${id}`,
+              }}
               run={(comment) => send({ decline: comment })}
               done="Declined"
             />

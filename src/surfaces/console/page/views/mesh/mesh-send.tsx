@@ -1,4 +1,5 @@
 /** The form with which an operator broadcasts to, asks or delegates to the members of a fleet. */
+import { type FormDraft, openFormDraft, useDraftedForm } from '../../form-drafts.ts';
 import { refreshAll } from '../../sources.ts';
 import { Store, useStore } from '../../store.ts';
 import {
@@ -56,12 +57,14 @@ export function SendText({ fleet }: { readonly fleet: string }): View {
   const verb = chosen === 'broadcast' || chosen === 'delegate' ? chosen : 'ask';
   const slot = JSON.stringify([useSession().person.name, fleet, verb]);
   const last = useStore(requests).get(slot);
+  const draft = openFormDraft(`${verb} ${fleet}`);
+  const form = useDraftedForm(draft);
   const refusal = useMissingRoleReason('operator');
   const submit = (event: Event): void => {
     event.preventDefault();
     const fields = Object.fromEntries(new FormData(event.target as HTMLFormElement)) as Fields;
     if (refusal !== '') toast(refusal, 'idle');
-    else void run(slot, fleet, verb, fields);
+    else void run(slot, fleet, verb, fields, draft);
   };
   const { label, field } = VERBS[verb];
   const { fields = {}, pending, problem, result } = last ?? {};
@@ -79,7 +82,7 @@ export function SendText({ fleet }: { readonly fleet: string }): View {
         current={verb}
         tabs={Object.entries(VERBS).map(([id, one]) => ({ id, label: one.label }))}
       />
-      <form key={slot} class="stack send" onSubmit={submit}>
+      <form key={slot} ref={form} class="stack send" onSubmit={submit}>
         <label class="field">
           {field}
           <textarea name="text" rows={2} required defaultValue={fields.text} />
@@ -136,7 +139,7 @@ function explain(problem: Problem, verb: Verb): Problem {
     : problem;
 }
 
-async function run(slot: string, fleet: string, verb: Verb, fields: Fields): Promise<void> {
+async function run(slot: string, fleet: string, verb: Verb, fields: Fields, draft: FormDraft): Promise<void> {
   const last = requests.value.get(slot);
   if (last?.pending !== undefined) return;
   // A task whose request failed may be running, so repeating it keeps its key.
@@ -147,6 +150,8 @@ async function run(slot: string, fleet: string, verb: Verb, fields: Fields): Pro
   show({ pending });
   try {
     show({ result: await send(fleet, verb, request, pending.signal) });
+    // An answer can take long, and the next text may have been written meanwhile.
+    if (draft.value.fields['text'] === fields.text) await draft.clear();
   } catch (error) {
     show(pending.signal.aborted ? { result: <Notice>The question was withdrawn.</Notice> } : { problem: toProblem(error) });
   }

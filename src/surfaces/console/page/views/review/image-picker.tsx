@@ -1,7 +1,7 @@
 /** Lets a person attach images to a task or a reply. */
-import { escapeInvisible, type Schema, toast, useRef, type View } from '../../ui.ts';
-
-export type Images = readonly Schema<'UploadedImage'>[];
+import type { Images } from '../../drafts.ts';
+import { escapeInvisible, toast, useRef, type View } from '../../ui.ts';
+import { UploadedImage } from './attached-images.tsx';
 
 const IMAGES_MAX = 10;
 const IMAGE_BYTES_MAX = 10 * 2 ** 20;
@@ -12,7 +12,7 @@ export function ImagePicker({
   onChange,
 }: {
   readonly images: Images;
-  readonly onChange: (images: Images) => void;
+  readonly onChange: (change: (images: Images) => Images) => unknown;
 }): View {
   const input = useRef<HTMLInputElement>(null);
   const add = async (field: HTMLInputElement): Promise<void> => {
@@ -23,7 +23,8 @@ export function ImagePicker({
       return toast(`${escapeInvisible(unusable.name)} is not a PNG, JPEG, GIF or WebP image of at most 10 MiB.`, 'bad');
     }
     if (images.length + files.length > IMAGES_MAX) return toast(`At most ${IMAGES_MAX} images can be attached.`, 'bad');
-    onChange([...images, ...(await Promise.all(files.map(readImage)))]);
+    const added = await Promise.all(files.map(readImage));
+    onChange((current) => [...current, ...added]);
   };
   return (
     <div class="row image-picker">
@@ -39,17 +40,18 @@ export function ImagePicker({
         Attach an image
       </button>
       {images.map((image) => (
-        <span class="runs-text">
-          {escapeInvisible(image.name)}{' '}
+        <div class="row">
+          <UploadedImage {...image} />
+          <span class="runs-text">{escapeInvisible(image.name)}</span>
           <button
             type="button"
             class="more"
             aria-label={`Remove ${escapeInvisible(image.name)}`}
-            onClick={() => onChange(images.filter((other) => other !== image))}
+            onClick={() => onChange((current) => current.filter((other) => other !== image))}
           >
             Remove
           </button>
-        </span>
+        </div>
       ))}
     </div>
   );

@@ -22,7 +22,7 @@ import {
   withQuery,
   formatInteger,
 } from '../../ui.ts';
-import { type Draft, useDraft } from './review-drafts.ts';
+import { type ReplyDraft, replyDraft } from './review-drafts.ts';
 import { DiffTable } from './review-lines.tsx';
 import { ImagePair } from './review-pictures.tsx';
 import type { TaskName } from '../runs/runs-labels.tsx';
@@ -61,7 +61,7 @@ interface FileProps extends Pick<DiffProps, 'diffOf' | 'imageOf' | 'hasWholeFile
   /** The hash of the change's commit. */
   readonly change: string;
   /** The reviewer's unsent reply, which holds the line comments. */
-  readonly draft: Draft;
+  readonly draft: ReplyDraft;
   /** True for the side-by-side layout, and false for the unified layout. */
   readonly isSplit: boolean;
   /** Whether the diff loads at once, instead of when it comes near the viewport. */
@@ -75,7 +75,7 @@ export function Diff({ task, files: source, actions, rounds = 1, ...rest }: Diff
     param: 'files',
     limit: FILES_PER_PAGE,
   });
-  const draft = useDraft(task);
+  const draft = replyDraft(task);
   const [isSplit, setSplit] = useSplit();
   const show = (shown: Schema<'ChangedFiles'>): View => {
     const { items, commit = shown.change, total } = shown;
@@ -143,7 +143,7 @@ export function Diff({ task, files: source, actions, rounds = 1, ...rest }: Diff
 export function ReadOnlyDiff(props: Pick<DiffProps, 'task' | 'files' | 'diffOf'> & { readonly name: string }): View {
   const { name, task, diffOf } = props;
   const files = usePaged(props.files, { param: name, limit: FILES_PER_PAGE });
-  const draft = useDraft(task);
+  const draft = replyDraft(task);
   const show = (shown: Schema<'ChangedFiles'>): View => (
     <>
       <p>

@@ -10,7 +10,7 @@ import type { Token } from '../../components/grammars.ts';
 import { type Highlighter, useHighlighter } from '../../components/highlight.ts';
 import { useStore } from '../../store.ts';
 import { type Content, type Schema, useMemo, type View, escapeInvisible } from '../../ui.ts';
-import { commentAnchor, type Draft } from './review-drafts.ts';
+import { commentAnchor, type ReplyDraft } from './review-drafts.ts';
 import { CommentEditor } from './review-reply.tsx';
 
 const SIDES = ['before', 'after'] as const;
@@ -28,7 +28,7 @@ interface Props {
   /** The hash of the commit that the diff belongs to. */
   readonly change: string;
   /** The reviewer's unsent reply, which holds the line comments. */
-  readonly draft: Draft;
+  readonly draft: ReplyDraft;
   readonly isSplit: boolean;
   /** Set if its lines take no comments. */
   readonly isReadOnly?: true;

@@ -1,6 +1,6 @@
 /**
  * The components for replying to a task's agent: the conversation, line comments, and the form that sends them as one reply.
- * Until it is sent, the reply is a `Draft`, which the browser stores. An *anchor* identifies the line of a comment.
+ * Until it is sent, the reply is a `ReplyDraft`, which the browser stores. An *anchor* identifies the line of a comment.
  */
 import { useLayoutEffect } from 'preact/hooks';
 import { Exact } from '../../components/exact.tsx';
@@ -27,8 +27,10 @@ import {
   type View,
   escapeInvisible,
 } from '../../ui.ts';
+import { StoredImages } from './attached-images.tsx';
 import { ImagePicker } from './image-picker.tsx';
-import { commentAnchor, type Draft, useDraft } from './review-drafts.ts';
+import { commentAnchor, type DraftComment, type ReplyDraft, replyDraft } from './review-drafts.ts';
+import { useHaltReason } from '../runs/runs-halted.tsx';
 import { type TaskName, taskHref } from '../runs/runs-labels.tsx';
 import './review.css';
 
@@ -45,7 +47,14 @@ interface ConversationProps {
   readonly task: TaskName;
   /** What the agent was asked to do. */
   readonly instructions: string;
-  readonly messages: readonly { readonly by: string; readonly text: string; readonly at?: string }[];
+  /** The names of the task's own images. */
+  readonly images?: readonly string[];
+  readonly messages: readonly {
+    readonly by: string;
+    readonly text: string;
+    readonly at?: string;
+    readonly images?: readonly string[];
+  }[];
   /** Whether the agent waits for an answer. */
   readonly isAsked: boolean;
   readonly mayReply: boolean;
@@ -54,7 +63,8 @@ interface ConversationProps {
 }
 
 /** The messages between the agent and people, above the reply box. It starts at its end. */
-export function Conversation({ task, instructions, messages, isAsked, mayReply, children }: ConversationProps): View {
+export function Conversation({ task, instructions, images, messages, isAsked, mayReply, children }: ConversationProps): View {
+  const showImages = (names: readonly string[] = []): Content => 'run' in task && <StoredImages run={task.run} names={names} />;
   return (
     <section class="panel conversation" aria-label="Conversation">
       <div class="conversation-log" role="group" aria-label="Messages" tabindex={0}>
@@ -64,10 +74,11 @@ export function Conversation({ task, instructions, messages, isAsked, mayReply, 
             <span class="runs-text">
               <Clipped text={instructions} chars={600} />
             </span>
+            {showImages(images)}
           </div>
           {messages
             .filter(({ text }) => text !== '')
-            .map(({ by, text, at }) => (
+            .map(({ by, text, at, images: attached }) => (
               <div class="review-message">
                 <div class="row">
                   <b>{escapeInvisible(by)}</b>
@@ -78,6 +89,7 @@ export function Conversation({ task, instructions, messages, isAsked, mayReply, 
                   )}
                 </div>
                 <Markdown text={text} />
+                {showImages(attached)}
               </div>
             ))}
           {children}
@@ -92,14 +104,17 @@ export function Conversation({ task, instructions, messages, isAsked, mayReply, 
 
 export function ReplyForm(props: { readonly task: TaskName; readonly label: string; readonly onSent: OnSent }): View {
   const { task, label, onSent } = props;
-  const draft = useDraft(task);
+  const draft = replyDraft(task);
   const { text, comments, images } = useStore(draft);
-  const missingRoleReason = useMissingRoleReason('operator');
+  // A fleet keeps a reply until its halt is lifted.
+  const haltReason = useHaltReason('run' in task ? task.run : null);
+  const refusal = useMissingRoleReason('operator') || haltReason || '';
+  const isTextOptional = comments.length + images.length > 0;
   const { isPending, problem, start } = useAction();
   const submit = (event: Event): void => {
     event.preventDefault();
-    if (missingRoleReason === '') void start(() => send(task, draft, onSent));
-    else toast(missingRoleReason, 'idle');
+    if (refusal === '') void start(() => send(task, draft, onSent));
+    else toast(refusal, 'idle');
   };
   return (
     <form
@@ -109,11 +124,11 @@ export function ReplyForm(props: { readonly task: TaskName; readonly label: stri
     >
       <label class="field">
         {label}
-        {comments.length > 0 && ' (optional)'}
+        {isTextOptional && ' (optional)'}
         <textarea
           rows={3}
           value={text}
-          required={comments.length === 0}
+          required={!isTextOptional}
           onInput={(event) => draft.edit({ text: event.currentTarget.value })}
         />
       </label>
@@ -133,12 +148,12 @@ export function ReplyForm(props: { readonly task: TaskName; readonly label: stri
       )}
       {problem !== null && <Failure problem={problem} />}
       <div class="row end">
-        {'run' in task && <ImagePicker images={images} onChange={(picked) => draft.edit({ images: picked })} />}
+        {'run' in task && <ImagePicker images={images} onChange={(change) => draft.editImages(change)} />}
         <button
           type="submit"
           class="button primary"
-          title={missingRoleReason || 'Ctrl+Enter'}
-          aria-disabled={missingRoleReason !== ''}
+          title={refusal || 'Ctrl+Enter'}
+          aria-disabled={refusal !== ''}
           aria-busy={isPending}
         >
           Send
@@ -149,15 +164,17 @@ export function ReplyForm(props: { readonly task: TaskName; readonly label: stri
 }
 
 /** Posts the draft to the task's run or fleet, and then removes the sent text and comments from the draft. */
-async function send(task: TaskName, draft: Draft, onSent: OnSent): Promise<void> {
+async function send(task: TaskName, draft: ReplyDraft, onSent: OnSent): Promise<void> {
+  await draft.settled;
   const sent = draft.value;
   const comments = sent.comments.filter(({ text }) => text.trim() !== '').map(({ change: _change, ...comment }) => comment);
   const body = { id: sent.id, text: sent.text.trim() === '' ? undefined : sent.text, comments };
-  if (body.text === undefined && comments.length === 0) throw new Error('Write a message or a comment first.');
+  if (body.text === undefined && comments.length + sent.images.length === 0)
+    throw new Error('Write a message or a comment first.');
   let message: string | undefined;
   if ('run' in task) await post('/runs/{run}/tasks/{task}/reply', task, { ...body, images: [...sent.images] });
   else message = (await post('/fleets/{fleet}/coding-agents/{agent}/tasks/{task}/reply', task, body)).id;
-  draft.clear(sent);
+  await draft.clear(sent);
   toast(
     <>
       Sent to <a href={taskHref(task, { sent: message })}>{escapeInvisible(task.task)}</a>
@@ -166,12 +183,12 @@ async function send(task: TaskName, draft: Draft, onSent: OnSent): Promise<void>
   onSent(task, message);
 }
 
-function commentPlace({ path: file, side, line }: Draft['value']['comments'][number]): string {
+function commentPlace({ path: file, side, line }: DraftComment): string {
   return `${escapeInvisible(file)}, ${side === 'before' ? 'removed line' : 'line'} ${line}`;
 }
 
 /** The text box for one line comment. */
-export function CommentEditor({ draft, anchor }: { readonly draft: Draft; readonly anchor: string }): View | null {
+export function CommentEditor({ draft, anchor }: { readonly draft: ReplyDraft; readonly anchor: string }): View | null {
   const comment = useStore(draft).comments.find((one) => commentAnchor(one) === anchor);
   const input = useRef<HTMLTextAreaElement>(null);
   // Take the focus once, if the user has just opened this comment.

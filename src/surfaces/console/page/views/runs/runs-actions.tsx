@@ -6,6 +6,7 @@
  */
 import { Action, Notice, plural, post, type Schema, type View, formatInteger } from '../../ui.ts';
 import { labelBadge, uncheckedList } from './runs-evidence.tsx';
+import { useHaltReason } from './runs-halted.tsx';
 import { stateLabel, ReviewReasons } from './runs-labels.tsx';
 
 type Edited = Schema<'EditedTask'>;
@@ -52,7 +53,7 @@ export function AddTask({ run, phase }: { readonly run: string; readonly phase: 
       label="Add task…"
       role="operator"
       disabled={disabled}
-      confirm={{ title: `Add a task to run ${run}`, body }}
+      confirm={{ title: `Add a task to run ${run}`, body, draft: `add task ${run}` }}
       run={add}
       done={({ task }: Edited) => `Added ${task.id}`}
     />
@@ -95,7 +96,8 @@ export function ApprovalSummary({
     <>
       <p>
         The change <code>{commit.slice(0, 12)}</code> ({plural(total, 'file')}, +{formatInteger(added)} −{formatInteger(removed)})
-        is checked again, and is ready to land if it passes. You accept:
+        is checked again, and is ready to land if it passes. If it conflicts with newer changes, its agent resolves that within
+        the run's limits. You accept:
       </p>
       <ReviewReasons reasons={reasons} />
       <div class="said">
@@ -108,18 +110,28 @@ export function ApprovalSummary({
 }
 
 /** The buttons that reject and approve a held change. */
-export function DecisionButtons({ run, task, ...reviewed }: TaskProps & Reviewed): View {
+export function DecisionButtons({
+  run,
+  task,
+  isOfFleet,
+  ...reviewed
+}: TaskProps & Reviewed & { readonly isOfFleet: boolean }): View {
+  const haltReason = useHaltReason(run);
   const decide = (decision: 'approve' | 'reject') => (comment: string) =>
     post(`/runs/{run}/tasks/{task}/${decision}`, { run, task }, { change: reviewed.shown.change, comment });
   const approval = {
     title: `Approve ${task}?`,
     body: <ApprovalSummary {...reviewed} />,
     comment: 'optional',
+    draft: `approve ${run} ${task}`,
   } as const;
   const rejection = {
     title: `Reject ${task}?`,
-    body: 'The next attempt receives this diff and your comment.',
+    body: isOfFleet
+      ? 'The next attempt receives this diff and your comment. It starts when the fleet is next asked to do this task.'
+      : "The next attempt starts with this diff and your comment, if the run's limits can pay for it. A run that has ended continues.",
     comment: 'required',
+    draft: `reject ${run} ${task}`,
   } as const;
   const approve = async (comment: string): Promise<void> => {
     const { state, detail } = (await decide('approve')(comment)).task;
@@ -133,6 +145,7 @@ export function DecisionButtons({ run, task, ...reviewed }: TaskProps & Reviewed
         label="Reject…"
         role="approver"
         kind="danger"
+        disabled={haltReason}
         confirm={rejection}
         run={decide('reject')}
         done={`Rejected ${task}`}
@@ -141,6 +154,7 @@ export function DecisionButtons({ run, task, ...reviewed }: TaskProps & Reviewed
         label="Approve…"
         role="approver"
         kind="primary"
+        disabled={haltReason}
         confirm={approval}
         run={approve}
         done={`Approved: ${task} is ready on skein/${run}`}

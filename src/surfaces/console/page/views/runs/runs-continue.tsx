@@ -15,8 +15,10 @@ import {
   type Schema,
   useData,
   useLive,
+  useMissingRoleReason,
   type View,
 } from '../../ui.ts';
+import { HALTED } from './runs-halted.tsx';
 import { formatCost, stateTone, taskHref } from './runs-labels.tsx';
 import { runStatusText } from './runs-places.tsx';
 
@@ -113,8 +115,19 @@ export function RetryTask({ run, task }: TaskProps): View | null {
     title: `Retry ${task.id}?`,
     body: "The task gets new attempts within the run's limits. Its agent receives your comment as a hint.",
     comment: 'optional',
+    draft: `retry ${run} ${task.id}`,
   } as const;
-  return <Action label="Retry…" role="operator" kind="primary" confirm={confirm} run={retry} done={`Queued ${task.id} again`} />;
+  return (
+    <Action
+      label="Retry…"
+      role="operator"
+      kind="primary"
+      disabled={data.isHalted && HALTED}
+      confirm={confirm}
+      run={retry}
+      done={`Queued ${task.id} again`}
+    />
+  );
 }
 
 /** Whether the task was given up, and its run could pay for another attempt. A fleet's task is retried by a reply to the fleet. */
@@ -123,8 +136,15 @@ function mayRetry({ state, fleetTask }: Schema<'Task'>, { resume }: Run): boolea
 }
 
 function ResumeRun({ run, phase, resume, cost, isSecondary }: Run & { readonly isSecondary?: true }): View | null {
+  const mayRaise = useMissingRoleReason('operator') === '' && resume?.costMin !== undefined && !IS_REPORT;
+  const costMax = useData(mayRaise ? endpoint('/run-options') : null, CARD_POLL_MS).data?.costMax;
   if (resume === null) return null;
-  const { session, needsCostMax } = resume;
+  const { session, costMin, isHalted } = resume;
+  const isUnaffordable = costMin !== undefined && costMax !== undefined && costMax < costMin;
+  const disabled = isHalted
+    ? HALTED
+    : isUnaffordable &&
+      `One more attempt needs a limit of ${formatCost(costMin)}, and skein.yaml allows ${formatCost(costMax)}. Raise the limit there.`;
   const send = (_: string, { usd }: Readonly<Record<string, string>>): Promise<Schema<'ResumedRun'>> =>
     post('/runs/{run}/resume', { run }, { session, ...(usd === undefined ? {} : { costMax: Math.round(Number(usd) * 1e6) }) });
   const body = (
@@ -134,7 +154,7 @@ function ResumeRun({ run, phase, resume, cost, isSecondary }: Run & { readonly i
         {formatCost(cost.spent)}
         {cost.limit !== null && ` of ${formatCost(cost.limit)}`}.
       </p>
-      {needsCostMax && <HigherLimit current={cost.limit ?? 0} />}
+      {costMin !== undefined && <HigherLimit current={cost.limit ?? 0} costMin={costMin} />}
     </>
   );
   const isRetry = phase === 'finished';
@@ -143,6 +163,7 @@ function ResumeRun({ run, phase, resume, cost, isSecondary }: Run & { readonly i
       label={isRetry ? 'Retry failed tasks…' : 'Resume…'}
       role="operator"
       kind={isSecondary ? undefined : 'primary'}
+      disabled={disabled}
       confirm={{ title: isRetry ? `Retry the failed tasks of run ${run}?` : `Resume run ${run}?`, body }}
       run={send}
       done={`Resumed run ${run}`}
@@ -151,25 +172,20 @@ function ResumeRun({ run, phase, resume, cost, isSecondary }: Run & { readonly i
 }
 
 /** The input for the new limit of a run that has reached its `current` one. Amounts are in millionths of a USD. */
-function HigherLimit({ current }: { readonly current: number }): View {
-  const show = ({ costMax }: Schema<'RunOptions'>): View =>
-    costMax <= current ? (
-      <Notice tone="bad">
-        A run started here may spend at most {formatCost(costMax)}. To continue, raise the limit in <code>skein.yaml</code>.
-      </Notice>
-    ) : (
-      <label class="field">
-        New cost limit in USD, at most {formatCost(costMax)}
-        <input
-          name="usd"
-          type="number"
-          step="any"
-          required
-          min={current / 1e6}
-          max={costMax / 1e6}
-          defaultValue={String(Math.min(costMax, 2 * current || costMax) / 1e6)}
-        />
-      </label>
-    );
+function HigherLimit({ current, costMin }: { readonly current: number; readonly costMin: number }): View {
+  const show = ({ costMax }: Schema<'RunOptions'>): View => (
+    <label class="field">
+      New cost limit in USD: at least {formatCost(costMin)} for one more attempt, and at most {formatCost(costMax)}
+      <input
+        name="usd"
+        type="number"
+        step="any"
+        required
+        min={costMin / 1e6}
+        max={costMax / 1e6}
+        defaultValue={String(Math.min(costMax, Math.max(costMin, 2 * current)) / 1e6)}
+      />
+    </label>
+  );
   return <Load of={useData(endpoint('/run-options'))}>{show}</Load>;
 }

@@ -1,5 +1,6 @@
 /** The buttons that finish a task, besides landing it: opening its pull request, dismissing it, and picking another candidate. */
 import { Action, escapeInvisible, navigate, post, type Schema, type View } from '../../ui.ts';
+import { useHaltReason } from './runs-halted.tsx';
 import { pullRequestLink, taskHref } from './runs-labels.tsx';
 
 interface Props {
@@ -8,6 +9,7 @@ interface Props {
 }
 
 export function OpenPullRequest({ run, task, isUpdate }: Props & { readonly isUpdate: boolean }): View {
+  const haltReason = useHaltReason(run);
   const label = `${isUpdate ? 'Update' : 'Open'} pull request`;
   const confirm = {
     title: `${label} for ${escapeInvisible(task)}?`,
@@ -17,6 +19,7 @@ export function OpenPullRequest({ run, task, isUpdate }: Props & { readonly isUp
     <Action
       label={`${label}…`}
       role="approver"
+      disabled={haltReason}
       confirm={confirm}
       run={() => post('/runs/{run}/tasks/{task}/pull-request', { run, task })}
       done={({ url }: Schema<'PublishedTask'>) => pullRequestLink(url)}
@@ -25,6 +28,7 @@ export function OpenPullRequest({ run, task, isUpdate }: Props & { readonly isUp
 }
 
 export function DismissTask({ run, task }: Props): View {
+  const haltReason = useHaltReason(run);
   const confirm = {
     title: `Dismiss ${escapeInvisible(task)}?`,
     body: 'It leaves the inbox, is not landed with its run, and runs again with its list. A reply brings it back.',
@@ -33,6 +37,7 @@ export function DismissTask({ run, task }: Props): View {
     <Action
       label="Dismiss…"
       role="operator"
+      disabled={haltReason}
       confirm={confirm}
       run={() => post('/runs/{run}/tasks/{task}/dismiss', { run, task })}
       done={`Dismissed ${escapeInvisible(task)}`}
@@ -48,6 +53,7 @@ export function PickAttempt(props: {
 }): View | null {
   const { run, task, shown } = props;
   const { attempt } = shown;
+  const haltReason = useHaltReason(run);
   const isSettled = task.state === 'landed' || task.state === 'held';
   if (!isSettled || shown.outcome !== 'outscored' || shown.change === null || shown.task !== task.id || task.fleetTask !== null) {
     return null;
@@ -67,6 +73,7 @@ export function PickAttempt(props: {
       label="Use this change…"
       role="approver"
       kind="primary"
+      disabled={haltReason}
       confirm={confirm}
       run={pick}
       done={`Picked attempt ${attempt}`}

@@ -1,7 +1,7 @@
 /** The diff of an attempt whose agent is still working. It grows as the agent edits, and its lines take comments. */
 import { Exact } from '../../components/exact.tsx';
 import { Empty, endpoint, escapeInvisible, Load, Notice, plural, type Schema, useLive, type View } from '../../ui.ts';
-import { useDraft } from '../review/review-drafts.ts';
+import { replyDraft } from '../review/review-drafts.ts';
 import { DiffTable } from '../review/review-lines.tsx';
 import type { TaskName } from './runs-labels.tsx';
 
@@ -13,7 +13,7 @@ interface Props {
 
 export function LiveDiff({ which, replyTo }: Props): View {
   const found = useLive(endpoint('/runs/{run}/tasks/{task}/attempts/{attempt}/live-diff', which));
-  const draft = useDraft(replyTo);
+  const draft = replyDraft(replyTo);
   const show = ({ files, more, note }: Schema<'LiveDiff'>): View =>
     files.length === 0 ? (
       <Empty title={note === null ? 'The agent has not changed a file yet' : 'No diff yet'}>

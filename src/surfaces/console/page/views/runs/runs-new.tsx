@@ -1,5 +1,7 @@
 /** The page that starts a run. A person writes a task or picks a task file, chooses agents, reads the plan, and starts it. */
+import { type FormDraft, openFormDraft, useDraftedForm } from '../../form-drafts.ts';
 import { useLayoutEffect } from 'preact/hooks';
+import { useStore } from '../../store.ts';
 import {
   Action,
   type Column,
@@ -29,7 +31,9 @@ import {
   useState,
   type View,
 } from '../../ui.ts';
-import { ImagePicker, type Images } from '../review/image-picker.tsx';
+import { UploadedImages } from '../review/attached-images.tsx';
+import { ImagePicker } from '../review/image-picker.tsx';
+import { useHaltReason } from './runs-halted.tsx';
 import { formatCost, taskHref } from './runs-labels.tsx';
 
 type Options = Schema<'RunOptions'>;
@@ -87,8 +91,10 @@ export function NewRunView(): View {
 function NewRun({ agents, files, filesTotal, costMax, costDayMax, reproduce }: Options): View {
   const configured = agents.filter(({ isPreset }) => isPreset !== true);
   const onlyChoice = [configured, agents].find(({ length }) => length === 1)?.[0]!.name;
-  const [isFile, setIsFile] = useState(false);
-  const [images, setImages] = useState<Images>([]);
+  const draft = openFormDraft('new run');
+  const formRef = useDraftedForm(draft);
+  const { fields, images } = useStore(draft);
+  const isFile = fields['source'] === 'file';
   const [planned, setPlanned] = useState<Planned | null>(null);
   const { isPending, problem, start } = useAction();
   // Counts the edits, so that a plan is not shown if the form has changed while it was made.
@@ -101,17 +107,18 @@ function NewRun({ agents, files, filesTotal, costMax, costDayMax, reproduce }: O
     event.preventDefault();
     const form = new FormData(event.currentTarget as HTMLFormElement);
     const text = (name: string): string => form.get(name) as string;
-    const choice = {
+    const written = {
       ...(isFile ? { file: text('file') } : { task: text('task') }),
-      images: [...images],
       agents: form.getAll('agent') as string[],
       reproduce: form.has('reproduce'),
       ...(text('usd') === '' ? {} : { costMax: Math.round(Number(text('usd')) * 1e6) }),
     };
     void start(async () => {
-      if (choice.agents.length === 0) throw new Error('Choose at least one agent.');
+      if (written.agents.length === 0) throw new Error('Choose at least one agent.');
       const before = edits.current;
       setPlanned(null);
+      await draft.settled;
+      const choice = { ...written, images: [...draft.value.images] };
       const plan = await post('/run-plans', {}, choice);
       if (edits.current === before) setPlanned({ choice, plan, key: crypto.getRandomValues(new Uint32Array(4)).join('-') });
     });
@@ -119,12 +126,12 @@ function NewRun({ agents, files, filesTotal, costMax, costDayMax, reproduce }: O
   return (
     <div class="columns runs-new">
       <Panel title="Work">
-        <form class="stack" onSubmit={submit} onInput={onEdit}>
+        <form ref={formRef} class="stack" onSubmit={submit} onInput={onEdit}>
           <div class="diff-layout" role="group" aria-label="Source of the tasks">
-            <button type="button" aria-pressed={!isFile} onClick={() => (setIsFile(false), onEdit())}>
+            <button type="button" aria-pressed={!isFile} onClick={() => (draft.write('source', 'task'), onEdit())}>
               Write a task
             </button>
-            <button type="button" aria-pressed={isFile} onClick={() => (setIsFile(true), onEdit())}>
+            <button type="button" aria-pressed={isFile} onClick={() => (draft.write('source', 'file'), onEdit())}>
               Pick a task file
             </button>
           </div>
@@ -142,12 +149,12 @@ function NewRun({ agents, files, filesTotal, costMax, costDayMax, reproduce }: O
               <option value={file} />
             ))}
           </datalist>
-          <ImagePicker images={images} onChange={(picked) => (setImages(picked), onEdit())} />
+          <ImagePicker images={images} onChange={(change) => (onEdit(), draft.editImages(change))} />
           <fieldset>
             <legend>Agents</legend>
             {agents.map(({ name, description }) => (
               <label key={name}>
-                <input type="checkbox" name="agent" value={name} defaultChecked={name === onlyChoice} />
+                <input type="checkbox" name="agent" data-draft value={name} defaultChecked={name === onlyChoice} />
                 <span>
                   <b>{name}</b> <span class="dim">{escapeInvisible(description)}</span>
                 </span>
@@ -157,10 +164,12 @@ function NewRun({ agents, files, filesTotal, costMax, costDayMax, reproduce }: O
           <fieldset>
             <legend>Evidence</legend>
             <label>
-              <input type="checkbox" name="reproduce" defaultChecked={reproduce} />
+              <input type="checkbox" name="reproduce" data-draft defaultChecked={reproduce} />
               <span>
                 <b>Write a reproduction</b>{' '}
-                <span class="dim">Tests from the task, by an agent that never sees the change. One more attempt per task.</span>
+                <span class="dim">
+                  Tests from the task, by an agent that never sees the change. The plan counts the paid attempts that this adds.
+                </span>
               </span>
             </label>
           </fieldset>
@@ -180,7 +189,7 @@ function NewRun({ agents, files, filesTotal, costMax, costDayMax, reproduce }: O
         {planned === null ? (
           <p class="dim">The plan lists the tasks, the limits and every command. Nothing starts before you have seen it.</p>
         ) : (
-          <PlanView key={planned.key} planned={planned} costDayMax={costDayMax} />
+          <PlanView key={planned.key} planned={planned} draft={draft} costDayMax={costDayMax} />
         )}
       </Panel>
     </div>
@@ -194,7 +203,10 @@ function extraAttempts({ reproduce, candidates, reviewer }: Plan): string {
     .join(' and ');
 }
 
-function PlanView({ planned, costDayMax }: { readonly planned: Planned; readonly costDayMax: number | null }): View {
+function PlanView(props: { readonly planned: Planned; readonly draft: FormDraft; readonly costDayMax: number | null }): View {
+  const { planned, draft, costDayMax } = props;
+  const { least, most } = planned.plan.paidAttempts;
+  const refusal = useHaltReason() || planned.plan.refusal;
   const { tasks, commands, notes, costMax, isDefaultLimit, attemptsMax, agentsAtOnce, sandbox, commit, plan } = planned.plan;
   const { isPending, problem, start } = useAction();
   const top = useRef<HTMLDivElement>(null);
@@ -202,6 +214,7 @@ function PlanView({ planned, costDayMax }: { readonly planned: Planned; readonly
   useLayoutEffect(() => top.current!.focus(), []);
   const startRun = async (): Promise<void> => {
     const { run } = await post('/runs', {}, { ...planned.choice, plan }, { 'idempotency-key': planned.key });
+    await draft.clear();
     toast(`Started run ${run}`);
     navigate(tasks.length === 1 ? taskHref({ run, task: tasks[0]!.id }, { tab: 'diff' }) : link(path`/runs/${run}`));
   };
@@ -214,6 +227,7 @@ function PlanView({ planned, costDayMax }: { readonly planned: Planned; readonly
       </>
     ),
     'Each task': extraAttempts(planned.plan),
+    'Paid attempts': `${formatInteger(least)} if all succeed, and at most ${formatInteger(most)}, besides those for reviews, conflicts and replies`,
     Attempts: `a task is given up after ${plural(attemptsMax, 'failed attempt')}`,
     'At once': plural(agentsAtOnce, 'agent'),
     'Starts from': <code>{commit.slice(0, 9)}</code>,
@@ -223,6 +237,7 @@ function PlanView({ planned, costDayMax }: { readonly planned: Planned; readonly
     <div class="stack runs-plan" ref={top} tabindex={-1}>
       <Facts of={facts} />
       <Table label="Planned tasks" rows={tasks} columns={TASK_COLUMNS} />
+      <UploadedImages images={planned.choice.images ?? []} />
       <ul class="runs-evidence" aria-label="Commands">
         {commands.map(({ what, name, command }) => (
           <li>
@@ -234,9 +249,20 @@ function PlanView({ planned, costDayMax }: { readonly planned: Planned; readonly
       {notes.map((note) => (
         <Notice>{escapeInvisible(note)}</Notice>
       ))}
+      {refusal !== null && (
+        <Notice tone="bad">
+          This run cannot start. {escapeInvisible(refusal.replace(/^./, (first) => first.toUpperCase()))}
+        </Notice>
+      )}
       {problem !== null && <Failure problem={problem} />}
       <div class="row end">
-        <button type="button" class="button primary" aria-busy={isPending} onClick={() => void start(startRun)}>
+        <button
+          type="button"
+          class="button primary"
+          disabled={refusal !== null}
+          aria-busy={isPending}
+          onClick={() => void start(startRun)}
+        >
           Start {plural(tasks.length, 'task')}
         </button>
       </div>

@@ -120,6 +120,7 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
           <Conversation
             task={replyTarget(run, task)}
             instructions={task.text || task.title}
+            images={task.images}
             messages={task.conversation}
             isAsked={task.state === 'needs-input'}
             mayReply={task.cancelledBy === null}
@@ -329,7 +330,14 @@ function AttemptView({ run, task, attempt }: { readonly run: string; readonly ta
       }
       actions={(shown) =>
         outcome === 'held' ? (
-          <DecisionButtons run={run} task={task.id} shown={shown} reasons={task.needsReview} evidence={task} />
+          <DecisionButtons
+            run={run}
+            task={task.id}
+            shown={shown}
+            reasons={task.needsReview}
+            evidence={task}
+            isOfFleet={task.fleetTask !== null}
+          />
         ) : (
           <PickAttempt run={run} task={task} shown={attempt} />
         )
