@@ -29,7 +29,7 @@ export interface FleetShardReading {
   readonly isRetired: boolean;
   /** The contract type with which it is retired. Absent if the code of its fleet cannot do that. */
   readonly command?: string;
-  /** A node of the previous release, which would still give requests to a shard that has retired. */
+  /** A node with a lower format number, which would still give requests to a shard that has retired. */
   readonly earlierNode?: string;
   /** The number of its unfinished messages. */
   readonly activeTasks: number;

@@ -10,6 +10,7 @@ export { type ClusterClient, connectCluster, type ConnectClusterOptions, openDat
 export { connectToNodes } from './cluster/fleet-connection.ts';
 export { readRecord, recordPaths, recordPath } from './cluster/node-record.ts';
 export type { ClusterLink, FleetSettings, NodeInfo } from './cluster/types.ts';
+export type { findEarlierNode } from './cluster/format.ts';
 export { connectInHome, type FleetConnection, findFleet } from './client/connection.ts';
 export type { ClusterOptions } from './cluster/options.ts';
 export { type SecurityOptions, SECURITY_VARIABLES } from './cluster/security/options.ts';

@@ -41,7 +41,7 @@ export function isOutdated({ format }: Pick<NodeInfo, 'format'>): boolean {
   return format < PEER_FORMAT_MIN;
 }
 
-/** A live node of the previous release. While there is one, nothing may start that it would ignore or misread. */
+/** A live node with a lower format number. While there is one, nothing may start that it would ignore or misread. */
 export function findEarlierNode(nodes: readonly NodeInfo[]): NodeInfo | undefined {
   return nodes.find((node) => isLive(node) && node.format < FORMAT);
 }
