@@ -24,7 +24,8 @@ import { waitingDocuments } from './waiting-tasks.ts';
 import { currentRound, roundsOf } from '../../features/run/task-rounds.ts';
 import { changeParts, type ChangeSize, changeSize, isComposite, readTaskChange } from '../../features/run/history/task-change.ts';
 import { wholeTaskDocument } from './whole-tasks.ts';
-import { taskConversation } from './task-conversation.ts';
+import { type ConversationEntry, taskConversation } from './task-conversation.ts';
+import { textWithImages } from '../../features/run/verdict/evidence-display.ts';
 import { originalId } from '../../features/run/delivery/dismissals.ts';
 
 export type Review = Awaited<ReturnType<typeof readReview>>;
@@ -136,8 +137,12 @@ async function describeChange(runs: Runs, view: RunView, rounds: readonly work.T
     rounds: rounds.map(({ spec }) => spec.id),
     commits: parts.map((part) => part.commit),
     hasPendingTests: parts.at(-1)?.pending !== undefined,
-    conversation: (record.messages ?? []).length === 0 ? [] : taskConversation(rounds),
+    conversation: (record.messages ?? []).length === 0 ? [] : taskConversation(rounds).map(withImageNames),
   };
+}
+
+function withImageNames(entry: ConversationEntry): ConversationEntry {
+  return { from: entry.from, by: entry.by, text: textWithImages(entry), at: entry.at };
 }
 
 /** `diff` is null if it is too large or cannot be read. `size` is set if no single commit has the change. */

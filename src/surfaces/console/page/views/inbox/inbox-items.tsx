@@ -152,6 +152,7 @@ function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
       </>
     ),
     comment: 'optional',
+    draft: `approve ${id}`,
   } as const;
   const rejection = {
     title: `Reject this ${noun}?`,
@@ -163,6 +164,7 @@ function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
       </>
     ),
     comment: 'required',
+    draft: `reject ${id}`,
   } as const;
   const actions = [
     withShortcut(
@@ -367,7 +369,7 @@ function ConflictCard({ item: { memory, id, scope, about, question, sides }, sin
     <Action
       label={label}
       role="operator"
-      confirm={{ title, body }}
+      confirm={{ title, body, draft: `conflict ${memory} ${id}` }}
       run={run}
       done="Resolved. Other replicas get the result at their next sync."
     />
@@ -519,7 +521,7 @@ function HaltCard({ item, since }: Props<Halt>): View {
       actions={withShortcut('r', <Resume halt={item} />)}
     >
       {reason !== '' && <p>{escapeInvisible(reason)}</p>}
-      {confirmed.length > 0 && <p>The resume is confirmed by {confirmed.join(', ')}.</p>}
+      {confirmed.length > 0 && <p>Lifting it is confirmed by {confirmed.join(', ')}.</p>}
     </Card>
   );
 }
