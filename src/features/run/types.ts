@@ -78,7 +78,10 @@ export interface LiveRun {
   readonly address?: string | null;
   /** Returns the current committed state. */
   view(): RunView;
-  /** Calls `listener` after the state changes, at most ten times per second. Returns a function that unsubscribes. */
+  /**
+   * Calls `listener` after the state changes, at most ten times per second, and with the last state before `ended` resolves.
+   * Returns a function that unsubscribes.
+   */
   onChange(listener: (view: RunView) => void): () => void;
   /** Calls `listener` with baseline verdicts, findings and progress before they are committed. Returns a function that unsubscribes. */
   onNews(listener: (news: RunNews) => void): () => void;

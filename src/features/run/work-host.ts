@@ -63,6 +63,7 @@ export class WorkHost {
   #sleeps: SleepReporter | null = null;
   #halted: string | null = null;
   #notifyTimer: NodeJS.Timeout | null = null;
+  #hasUnreportedChange = false;
   #maySettle = false;
   #closing = false;
 
@@ -145,6 +146,8 @@ export class WorkHost {
     if (this.#notifyTimer !== null) clearTimeout(this.#notifyTimer);
     this.#sleeps?.close();
     await this.#host?.close();
+    // As a task of its own, so that a listener that throws cannot interrupt the closing.
+    if (this.#hasUnreportedChange) queueMicrotask(() => this.#notify());
   }
 
   async #reportSleep(ms: number): Promise<void> {
@@ -158,12 +161,15 @@ export class WorkHost {
     apply();
     if (this.#projection.changes === before) return;
     this.#checkSettled();
-    if (this.#notifyTimer !== null || this.#closing) return;
-    this.#notifyTimer = setTimeout(() => {
-      this.#notifyTimer = null;
-      const view = this.#projection.view();
-      if (view !== null) for (const listener of this.#listeners) listener(view);
-    }, VIEW_MS_MIN);
+    this.#hasUnreportedChange = true;
+    if (!this.#closing) this.#notifyTimer ??= setTimeout(() => this.#notify(), VIEW_MS_MIN);
+  }
+
+  #notify(): void {
+    this.#notifyTimer = null;
+    this.#hasUnreportedChange = false;
+    const view = this.#projection.view();
+    if (view !== null) for (const listener of this.#listeners) listener(view);
   }
 
   #checkSettled(): void {
