@@ -196,6 +196,11 @@ export class Admission {
     return this.halts.refusal(this.scopes(scopes), phase, lease, clock.monotonic());
   }
 
+  /** Whether the activities of an actor count as new work. */
+  workPhase(actor: string): WorkPhase {
+    return this.startingWork.has(actor) ? 'new' : 'continuing';
+  }
+
   /** Returns the refusal for new work if the host is frozen, and otherwise null. A freeze is the halt level that `thaw` lifts. */
   frozen(): Refusal | null {
     if (this.#options.halt === undefined) return null;

@@ -124,6 +124,12 @@ export class DeadLetters {
     if (host.isInvalidRecord(letter)) batch.measures.push({ name: 'skein_host_invalid_records_total', value: 1 });
   }
 
+  /** Removes an operator's request for a retry from a letter, and changes nothing else. */
+  withdrawRetry({ retry: _retry, retryFrom: _from, ...letter }: host.DeadLetter, batch: Batch): void {
+    batch.putText(host.HOST_ACTOR, HOST_RECORD_VERSION, host.DEAD_TABLE, letter.key, canonicalJson(letter));
+    this.#changed(letter.key, letter, batch);
+  }
+
   remove(key: string, batch: Batch): void {
     this.#changed(key, null, batch);
     this.index.remove(key, batch);

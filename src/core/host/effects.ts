@@ -297,9 +297,7 @@ export class EffectAdapter {
 
     // Classify the work, because each halt level allows different kinds: `reducing` only winds work down, `continuing` belongs to
     // work that was already accepted, and `new` is the rest.
-    let phase: WorkPhase = 'continuing';
-    if (request.reduces === true) phase = 'reducing';
-    else if (this.#admission().startingWork.has(request.room)) phase = 'new';
+    const phase: WorkPhase = request.reduces === true ? 'reducing' : this.#admission().workPhase(request.room);
     return this.#admission().haltRefusal(effectScopes(request), phase) ?? this.#options.permit(authorized) ?? authorized;
   }
 

@@ -1,13 +1,13 @@
 /**
  * Handles the messages for the host itself: acknowledgements from other hosts (*peers*), halt requests, reports of safety
  * violations (*breaches*), agents that move to or from this host, and commands for dead letters. A retried message goes through
- * every check of a first delivery, and remains a dead letter until it has passed them.
+ * every check of a first delivery, and remains a dead letter until it has passed them. A refused retry leaves it as it was.
  */
 import { host, system } from '../contracts/index.ts';
 import type { Id, Millis } from '../kernel/index.ts';
 import type { Contract, Envelope, Refusal } from '../protocol/index.ts';
 import type { Observed } from '../ports/index.ts';
-import { type Admission, isPerson } from './admission.ts';
+import { type Admission, decisionText, isPerson } from './admission.ts';
 import { type Batch, HOST_RECORD_VERSION } from './batch.ts';
 import type { DeadLetters } from './dead-letters.ts';
 import type { Dedupe } from './dedupe.ts';
@@ -44,6 +44,8 @@ export interface HostActorParts {
   readonly nextId: () => Id;
   /** Lets an actor delete what it keeps for a dropped letter. */
   readonly discard: (actor: string, message: host.MessageRoute, now: Millis, batch: Batch) => void;
+  /** The halt scopes of the activities that an actor would start for a message to this audience. */
+  readonly haltScopes: (actor: string, audience: string) => readonly string[];
   /** Reports halt requests and breaches to the code that decides on halts. */
   readonly observe: ((seen: Observed) => void) | undefined;
   /** Returns the latest ledger entry for a dead letter. Comparing the two shows whether the letter was modified in the store. */
@@ -101,9 +103,8 @@ export class HostActor {
     }
 
     const isDrop = envelope.type === host.DropDead.type;
-    // Refused here and not in `retry`, so that the letter keeps the handler's error as its reason.
-    const futile = isDrop ? null : host.findFutileRetry(letter, from);
-    if (futile !== null) return { reason: 'invalid', detail: futile };
+    const refusal = isDrop ? null : this.#retry(letter, from, now, batch);
+    if (refusal !== null) return refusal;
 
     // A local operator's command arrives as a message from the host to itself, with the operator's name in `subject`. For any
     // other message the `source` is used, so that a peer cannot claim to be someone else.
@@ -111,7 +112,7 @@ export class HostActor {
     const by = isLocalOperator ? envelope.subject : envelope.source;
     const body = { letter: key, done: isDrop ? 'dropped' : 'retried', by, ...(from === undefined ? {} : { from }) };
     batch.audit({ kind: 'decision', body }, this.#parts.nextId(), host.letterMessageId(letter) ?? envelope.id, now);
-    if (!isDrop) return this.retry(letter, from, now, batch);
+    if (!isDrop) return null;
 
     letters.remove(key, batch);
     const route = host.letterRoute(letter);
@@ -152,17 +153,29 @@ export class HostActor {
   }
 
   /**
-   * Retries a dead letter, optionally from the handler step `from`. Returns null if it is queued again. Otherwise returns the
-   * refusal, which is added to the letter's history.
+   * Retries a letter as an operator requested while the host was stopped. Nobody waits for the answer, so a refusal goes into
+   * the ledger, and withdraws the request.
    */
-  retry(letter: host.DeadLetter, from: string | undefined, now: Millis, batch: Batch): Refusal | null {
+  retryMarked(letter: host.DeadLetter, now: Millis, batch: Batch): void {
+    const refusal = this.#retry(letter, letter.retryFrom, now, batch);
+    if (refusal === null) return;
+
+    this.#parts.letters.withdrawRetry(letter, batch);
+    const body = { letter: letter.key, done: 'kept', by: `the host, which refused the retry: ${refusal.detail}` };
+    batch.audit({ kind: 'decision', body }, this.#parts.nextId(), host.letterMessageId(letter), now);
+  }
+
+  /** Retries a dead letter, optionally from the handler step `from`. Returns null if it is queued again. */
+  #retry(letter: host.DeadLetter, from: string | undefined, now: Millis, batch: Batch): Refusal | null {
+    const futile = host.findFutileRetry(letter, from);
+    if (futile !== null) return { reason: 'invalid', detail: futile };
+
     const { letters, nextId, witnessed } = this.#parts;
     // The first answer of `witnessed` may be an earlier entry of the letter, so a difference is checked twice.
     const tampering =
       witnessed === undefined ? null : letters.findTampering(letter, witnessed) && letters.findTampering(letter, witnessed);
     if (tampering !== null) {
-      // Unlike other refusals, this one is not added to the letter. Rewriting the letter would put the hash of the modified
-      // content in the ledger.
+      // Unlike other refusals, this one is recorded, because it is evidence of a modified store.
       batch.audit(
         { kind: 'input.refused', body: { letter: letter.key, ...tampering } },
         nextId(),
@@ -174,7 +187,6 @@ export class HostActor {
 
     letters.pin(letter.key, letter);
     const refusal = this.#redeliver(letter, from, now, batch);
-    if (refusal !== null) letters.add(letter, refusal, [], now, batch, nextId);
     letters.unpin(letter.key);
     return refusal;
   }
@@ -219,7 +231,8 @@ export class HostActor {
 
   #redeliver(letter: host.DeadLetter, from: string | undefined, now: Millis, batch: Batch): Refusal | null {
     const { admission, letters, delivery } = this.#parts;
-    const halted = admission.frozen() ?? admission.haltRefusal([`room/${letter.room}`], 'continuing');
+    const scopes = [`room/${letter.room}`, ...this.#parts.haltScopes(letter.room, letter.audience)];
+    const halted = admission.frozen() ?? admission.haltRefusal(scopes, admission.workPhase(letter.room));
     if (halted !== null) return halted;
     if (letter.kind !== 'timer' && letter.bytes === null) {
       return { reason: 'invalid', detail: `dead letter ${letter.key} was too large to keep: drop it and send a smaller message` };
@@ -244,7 +257,14 @@ export class HostActor {
         const admitted = admission.admit({ ...signed, data, time: now, session }, now, letter.kind === 'own' ? null : signed);
         if (!admitted.ok) return admitted.refusal;
 
-        const message = new Message(admitted.envelope, null, null, letter);
+        // The gate is asked now instead of in the message's turn, so that its refusal is the answer to the retry.
+        const gated = admission.gate(admitted.envelope, admission.target(signed.type)!.contract, now, true);
+        if (gated.decision !== null) {
+          batch.auditText('decision', decisionText(signed.id, gated.decision), this.#parts.nextId(), signed.id, now);
+        }
+        if (!gated.ok) return gated.refusal;
+
+        const message = new Message(gated.envelope, null, null, letter);
         letters.pin((message.pinned = letter.key), letter);
         this.#parts.enqueue(message);
         return null;

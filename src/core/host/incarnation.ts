@@ -129,6 +129,7 @@ export class Incarnation {
       delivery: this.#delivery,
       observe: options.observe,
       witnessed: options.witnessed,
+      haltScopes: (actor, audience) => this.actors.get(actor)?.room.haltScopes?.(audience) ?? [],
       enqueue: (message) => {
         failures.allowOneMore(messageName(message.envelope), options.clock.now());
         this.urgent.push(message);
@@ -151,7 +152,7 @@ export class Incarnation {
     this.letterRecovery = new LetterRecovery({
       letters,
       read: (query, onRecords) => this.cold.request(query, onRecords),
-      retry: (letter, now, batch) => this.hostActor.retry(letter, letter.retryFrom, now, batch),
+      retry: (letter, now, batch) => this.hostActor.retryMarked(letter, now, batch),
       prefetch: (actor, message) => this.#prefetch(actor, message),
       discard: (actor, message, now, batch) => this.#discard(actor, message, now, batch),
     });

@@ -233,8 +233,9 @@ export class Intake {
     }
 
     let approved = envelope;
-    if (contract.risk === 'gated') {
-      const gated = admission.gate(envelope, contract, now, letter !== null);
+    // A retry has passed the gate before it was queued.
+    if (contract.risk === 'gated' && letter === null) {
+      const gated = admission.gate(envelope, contract, now, false);
       if (gated.decision !== null) {
         batch.auditText('decision', decisionText(envelope.id, gated.decision), nextId(), envelope.id, now);
       }

@@ -225,6 +225,8 @@ export interface Actor<I = ActorInput, Q = unknown, A = unknown> {
    * in the commit that drops the letter, while the prefetched records are still in memory.
    */
   discardRequest?(message: Id): { readonly key: string };
+  /** The `scopes` of the activities that a message to this audience starts. While one is halted, its dead letter cannot be retried. */
+  haltScopes?(audience: string): readonly string[];
   /**
    * Set if each of this actor's activities begins new work, so that none of them starts under `skein freeze`. By default,
    * activities count as continuing work that was already accepted, which a freeze allows.

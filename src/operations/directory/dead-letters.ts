@@ -5,6 +5,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { DEAD_TABLE } from '../../core/contracts/host.ts';
 import { StoreError } from '../../core/ports/store.ts';
 import { queryHostRecords, retryOrDropLetters } from '../../platform/dead-letters.ts';
+import { haltsIn } from '../../platform/halt/halts.ts';
 import { listHosts } from '../../platform/stored-hosts.ts';
 import { unwrap } from '../../platform/problem.ts';
 import { repositoryPlaces } from '../../runtime/embedded/places.ts';
@@ -81,6 +82,12 @@ function runStore(home: string, named: string | null): { readonly label: string;
   return existsSync(store) ? [{ label, store }] : [];
 }
 
+/** The halt scopes, besides `global`, that stop all of a run or a host. */
+function haltScopes(host: string, fleet: string | null): string[] {
+  if (fleet !== null) return [host, `agent/${fleet}`];
+  return [host.startsWith('host/') ? host : `run/${host}`];
+}
+
 /** Throws `StoreError` if the letters cannot be read. */
 function letterStore(home: string, host: string, store: string): LetterStore {
   queryHostRecords(store, { table: DEAD_TABLE, prefix: '', limit: 1 });
@@ -96,6 +103,11 @@ function letterStore(home: string, host: string, store: string): LetterStore {
       (await import('../../features/fleet/engine/storage/payloads.ts')).readPayloadSync(join(dirname(store), 'blobs'), stored),
     source: async () =>
       fleet === null ? null : (await import('../../features/fleet/inspect/source.ts')).embeddedSource(home, fleet),
-    settle: (keys, action, how) => retryOrDropLetters({ run: host, store }, keys, { action, ...how }),
+    async settle(keys, action, how) {
+      // A running host checks halts itself, but a stopped one would only have the retry noted.
+      const halt = action === 'retry' ? await haltsIn(home).refusal(haltScopes(host, fleet)) : null;
+      if (halt !== null) return keys.map(() => ({ ok: false, problem: { ...halt, kind: 'refused' } }));
+      return retryOrDropLetters({ run: host, store }, keys, { action, ...how });
+    },
   };
 }

@@ -3,7 +3,7 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { host as own } from '../../../src/core/contracts/index.ts';
 import { HaltRecords } from '../../../src/core/host/index.ts';
-import { type Json, seededRandom } from '../../../src/core/kernel/index.ts';
+import { canonicalJson, type Json, seededRandom } from '../../../src/core/kernel/index.ts';
 import { type Action, approvalText, type Decision, type Gate, type HaltState } from '../../../src/core/ports/index.ts';
 import type { Envelope } from '../../../src/core/protocol/index.ts';
 import { SimHalt, SimHaltRegister } from '../../../src/runtime/simulation/index.ts';
@@ -501,5 +501,53 @@ describe('a halt', () => {
         }
       }),
     );
+  });
+});
+
+describe('a refused retry', () => {
+  /** A host whose actor has failed on a gated message, and whose policy now denies that message. */
+  function deniedLetter() {
+    const world = new SmallWorld();
+    const gate = new ScriptedGate();
+    const host = world.host(B, { gate });
+    world.pass(20);
+    host.react = () => {
+      throw new Error('cannot yet');
+    };
+    const poison = world.say(host, Risky, { to: B, account: 'x', n: 1 }, approved());
+    for (let n = 0; n < 2; n++) {
+      host.tell(poison);
+      world.pass(50);
+    }
+    host.react = null;
+    gate.verdict = () => 'deny';
+    const [letter] = host.letters();
+    expect(letter.detail).toContain('cannot yet');
+    const done = () => host.entries.flatMap(({ body }) => body.done ?? []);
+    return { world, host, letter, done };
+  }
+
+  it('answers a retry that the policy denies with the denial, and leaves the dead letter', () => {
+    const { world, host, letter, done } = deniedLetter();
+    const told = host.tell(world.say(host, own.RetryDead, { key: letter.key }));
+    world.pass(50);
+
+    expect(told.refusal.reason).toBe('denied');
+    expect(host.letters()).toEqual([letter]);
+    expect(done()).toEqual([]);
+  });
+
+  it('withdraws a noted retry that is refused when the host starts, and keeps the error', () => {
+    const { world, host, letter, done } = deniedLetter();
+    const record = host.records.get(`host/dead/${letter.key}`);
+    host.records.set(`host/dead/${letter.key}`, { ...record, value: canonicalJson({ ...letter, retry: true }) });
+    const mark = { ...record, table: own.DEAD_MARK_TABLE, value: '"retry"' };
+    host.records.set(`host/${own.DEAD_MARK_TABLE}/${letter.key}`, mark);
+    host.crash(1);
+    world.pass(100);
+
+    expect(host.letters()).toEqual([letter]);
+    expect(host.table(own.DEAD_MARK_TABLE)).toBe(0);
+    expect(done()).toEqual(['kept']);
   });
 });

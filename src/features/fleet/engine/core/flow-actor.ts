@@ -289,6 +289,11 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     return this.#work.coldRetained.prefetch(message);
   }
 
+  haltScopes(audience: string): readonly string[] {
+    const agent = this.#options.agents.find(({ name }) => this.#work.agentAddress(name) === audience);
+    return agent === undefined ? [] : [`agent/${agent.name}`, ...agent.scopes];
+  }
+
   discardRequest(letter: string): Report {
     return { do: 'discard', letter, key: '', run: 0 };
   }
