@@ -22,11 +22,12 @@ const LOADED_BYTES_MAX = 2 ** 20;
 export interface ConversationSummary {
   readonly agent: string;
   readonly key: string | null;
-  /** What its first message says. Null if that could not be read. */
+  /** What its `headline` message says. Null if that could not be read. */
   readonly title: string | null;
   readonly turns: number;
-  /** The state and the time of its newest message. */
+  /** The state of the same message. */
   readonly state: FleetMessage['state'];
+  /** The time of its newest message. */
   readonly at: number;
 }
 
@@ -61,20 +62,30 @@ export async function listConversations(
   const own = items.filter(({ agent }) => !isSystemAgent(agent)).map(withoutEmptyKey);
   const groups = [...Map.groupBy(own, ({ agent, key }) => JSON.stringify([agent, key])).values()];
   const { source, outline } = await requireFleet(deployment, fleet);
-  const data = await readMessageData(
-    source,
-    outline.encrypted ?? [],
-    groups.map((group) => group.at(-1)!),
-  );
+  const data = await readMessageData(source, outline.encrypted ?? [], groups.map(headline));
   const summarize = (group: readonly FleetMessage[]): ConversationSummary => {
-    const { agent, key, state, at } = group[0]!;
-    const first = group.at(-1)!;
-    const found = data.get(first.id);
-    const title = found && (textOf(found.data) ?? previewData(first, found));
+    const shown = headline(group);
+    const { agent, key, state } = shown;
+    const { at } = group[0]!;
+    const found = data.get(shown.id);
+    const title = found && (textOf(found.data) ?? previewData(shown, found));
     return { agent, key, title: title === undefined ? null : truncateAfter(title, 200), turns: group.length, state, at };
   };
   const limited = next === null ? [] : [`Only the user's newest ${LISTED_MESSAGES_MAX} messages are grouped into conversations.`];
   return { items: groups.map(summarize), notes: [...notes, ...limited] };
+}
+
+/**
+ * The message that stands for a conversation, whose messages are given newest first. It is the newest dead letter, or else the
+ * newest message that is unfinished or is the last and did not complete, or else the first that completed.
+ */
+function headline(messages: readonly FleetMessage[]): FleetMessage {
+  const isUnfinished = ({ state }: FleetMessage): boolean => !['completed', 'failed', 'cancelled'].includes(state);
+  return (
+    messages.find(({ deadLetter }) => deadLetter !== null) ??
+    messages.find((message, i) => isUnfinished(message) || (i === 0 && message.state !== 'completed')) ??
+    messages.findLast(({ state }) => state === 'completed')!
+  );
 }
 
 /** Reads one page of a conversation, the newest turn first. */

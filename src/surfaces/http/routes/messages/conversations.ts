@@ -22,7 +22,9 @@ const Summary = Type.Object(
   {
     agent: Text,
     key: Type.Union([Text, Type.Null()], { description: 'The ordering key' }),
-    title: Type.Union([Text, Type.Null()], { description: 'What its first message says' }),
+    title: Type.Union([Text, Type.Null()], {
+      description: 'What the message in `state` says: a failed or unfinished one, or else the first',
+    }),
     turns: Type.Integer(),
     state: MessageState,
     at: Type.Number({ description: 'The time of its newest message' }),
