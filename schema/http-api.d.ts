@@ -2459,7 +2459,7 @@ export interface components {
             readonly agent: string;
             /** @description The ordering key */
             readonly key: string | null;
-            /** @description What its first message says */
+            /** @description What the message in `state` says: a failed or unfinished one, or else the first */
             readonly title: string | null;
             readonly turns: number;
             /** @enum {string} */
@@ -2765,6 +2765,11 @@ export interface components {
             readonly queued: readonly unknown[];
             /** @description What was not reached, and why. Empty if the result is complete */
             readonly unreached: readonly string[];
+        };
+        /** FieldError */
+        readonly FieldError: {
+            readonly path: string;
+            readonly problem: string;
         };
         /** FileDiff */
         readonly FileDiff: {
@@ -3734,6 +3739,8 @@ export interface components {
             readonly ledger: string | null;
             readonly open: boolean;
             readonly encrypted: boolean;
+            /** @description Changes with its content. Null if it cannot be read */
+            readonly version: string | null;
         };
         /** MemoryConflict */
         readonly MemoryConflict: {
@@ -3888,6 +3895,16 @@ export interface components {
             readonly name: string;
             readonly value: unknown;
         };
+        /**
+         * NextStep
+         * @description What to do next, for a client that has buttons instead of commands.
+         */
+        readonly NextStep: {
+            /** @enum {string} */
+            readonly action: "list-runs" | "start-run" | "show-run" | "resume-run" | "review" | "reply" | "land" | "lift-halt" | "show-dead-letters" | "try-again" | "sign-in" | "correct-input";
+            readonly run?: string;
+            readonly task?: string;
+        };
         /** Picture */
         readonly Picture: {
             readonly check: string;
@@ -3951,6 +3968,9 @@ export interface components {
             readonly details: readonly string[];
             /** @description What to do next; may be empty */
             readonly next: string;
+            readonly step?: components["schemas"]["NextStep"];
+            /** @description Each invalid field as a JSON Pointer, with its problem in words that a form can show */
+            readonly fields?: readonly components["schemas"]["FieldError"][];
         };
         /** PublishedTask */
         readonly PublishedTask: {

@@ -37,6 +37,7 @@ export async function planCancel(deployment: Deployment, fleet: string, filter: 
       kind: 'usage',
       what: `a ${state} message cannot be cancelled`,
       next: state === 'failed' ? 'skein dlq drop --all' : '',
+      ...(state === 'failed' && { step: { action: 'show-dead-letters' } }),
     });
   }
   const { items, next, notes, isComplete } = await searchMessages(deployment, fleet, { ...filter, state }, { limit: PLAN_MAX });

@@ -1,4 +1,5 @@
 /** Resolves a name that the user typed to a run number or a task's id. */
+import { nextStep } from '../platform/next-step.ts';
 import type { Outcome } from '../platform/index.ts';
 import { refuse } from '../platform/problem.ts';
 import { shellWord } from '../core/kernel/shell-quote.ts';
@@ -10,7 +11,7 @@ const MATCHES_SHOWN = 20;
 export function runNumber(name: string): Outcome<string> {
   const number = /^(?:run\/|skein\/|refs\/heads\/skein\/)?([1-9][0-9]{0,8})$/.exec(name)?.[1];
   if (number !== undefined) return { ok: true, value: number };
-  return refuse({ kind: 'usage', what: `"${name}" is not a run number, such as 12`, next: 'skein runs' });
+  return refuse({ kind: 'usage', what: `"${name}" is not a run number, such as 12`, ...nextStep('list-runs') });
 }
 
 /** The run that was named, else the newest. */

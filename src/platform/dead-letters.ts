@@ -6,7 +6,7 @@
  * redelivers the message when it next opens. This module never delivers a message itself.
  */
 import * as host from '../core/contracts/host.ts';
-import { canonicalJson, errorMessage, type Json } from '../core/kernel/index.ts';
+import { canonicalJson, errorMessage, type Json, MessageFailedError } from '../core/kernel/index.ts';
 import type { RecordQuery } from '../core/ports/cold-records.ts';
 import { StoreError, type StoredWrite } from '../core/ports/store.ts';
 import { findRemovedReceiver } from '../migrations/platform/shard-letters.ts';
@@ -16,6 +16,7 @@ import { queryStore, readStore, withSnapshot } from '../runtime/embedded/store/r
 import { isSealed } from '../runtime/embedded/store/sealed-store.ts';
 import { askHost, changeStoredRecords, type HostCommands, type StoredChange } from './host-commands.ts';
 import type { OpenHost } from './host-handle.ts';
+import { nextStep } from './next-step.ts';
 import { refuse } from './problem.ts';
 import type { DeadLetterDone, Outcome } from './types.ts';
 
@@ -70,14 +71,23 @@ export function deadLetterCommands(send: OpenHost['say']): HostCommands {
     return { ok: true };
   };
   return {
+    // During a rolling upgrade, the other nodes of a cluster may send a single letter in this form.
     'dead-letter': (request) => settle(request, request['key']),
-    // `errors` has null for each letter that was settled.
+    // `errors` has null for each letter that was settled, and `halted` is true for each that a halt has refused.
     async 'dead-letters'(request) {
       const { keys } = request;
       if (!Array.isArray(keys)) return { ok: false, detail: 'dead-letters takes a list of keys' };
-      const findError = (key: unknown): Promise<string | null> =>
-        settle(request, key).then((answer) => (answer.ok ? null : answer.detail), errorMessage);
-      return { ok: true, errors: await Promise.all(keys.map(findError)) };
+      const findFailure = (key: unknown): Promise<unknown> =>
+        settle(request, key).then(
+          (answer) => (answer.ok ? null : answer.detail),
+          (error: unknown) => error,
+        );
+      const failures = await Promise.all(keys.map(findFailure));
+      return {
+        ok: true,
+        errors: failures.map((failure) => (failure === null ? null : errorMessage(failure))),
+        halted: failures.map((failure) => failure instanceof MessageFailedError && failure.reason === 'halted'),
+      };
     },
   };
 }
@@ -100,14 +110,15 @@ export async function commandLetters(
     const some = keys
       .slice(outcomes.length, outcomes.length + COMMAND_KEYS_MAX)
       .filter(({ length }, i) => (chars += length) <= COMMAND_CHARS_MAX || i === 0);
-    const isSingle = some.length === 1;
-    const answer = await ask(
-      isSingle ? { verb: 'dead-letter', key: some[0]!, ...common } : { verb: 'dead-letters', keys: some, ...common },
-    );
+    const answer = await ask({ verb: 'dead-letters', keys: some, ...common });
     if (typeof answer === 'string') break;
     for (const [i, key] of some.entries()) {
       const error = answer.ok ? ((answer['errors'] as readonly (string | null)[] | undefined)?.[i] ?? null) : answer.detail;
-      outcomes.push(error === null ? done : refuse({ kind: 'refused', what: error, next: next(key) }));
+      const isHalted = answer.ok && (answer['halted'] as readonly boolean[] | undefined)?.[i] === true;
+      const advice = isHalted
+        ? { next: 'skein halt --list', step: { action: 'lift-halt' } as const }
+        : { next: next(key), step: { action: 'show-dead-letters' } as const };
+      outcomes.push(error === null ? done : refuse({ kind: 'refused', what: error, ...advice }));
     }
   }
   return outcomes;
@@ -155,7 +166,9 @@ export async function retryOrDropLetters(
           command.action === 'drop' ? null : (findRemovedReceiver(letter) ?? host.findFutileRetry(letter, command.from));
         outcomes.set(
           record.key,
-          futile === null ? { ok: true, value: done } : refuse({ kind: 'refused', what: futile, next: next(record.key) }),
+          futile === null
+            ? { ok: true, value: done }
+            : refuse({ kind: 'refused', what: futile, next: next(record.key), step: { action: 'show-dead-letters' } }),
         );
         return futile === null ? [storedChange(record, letter, command)] : [];
       }),
@@ -168,7 +181,7 @@ export async function retryOrDropLetters(
     refuse({
       kind: 'refused',
       what: `dead letter ${key} does not exist: it may already have been retried or dropped`,
-      next: 'skein dlq',
+      ...nextStep('show-dead-letters'),
     });
   return [...answered, ...rest.map((key) => outcomes.get(key) ?? missing(key))];
 }

@@ -32,10 +32,14 @@ import {
   type Refusal,
   type EnvelopeFields,
 } from '../core/protocol/index.ts';
+import { contractName } from '../core/structures/plain-names.ts';
 
 const DATA_BYTES_MAX = 64 * 1024 * 1024; // all tasks of a large run arrive in one message
 const RETRIES_MAX = 8; // retries before a busy host's refusal becomes an error
 const RETRY_DELAY_MS = 50; // the first retry delay; it doubles, because a reload on a busy disk takes seconds
+
+/** The domains of the contracts with which Skein commands its own actors. Their names tell the caller nothing. */
+const INTERNAL_DOMAINS: ReadonlySet<string> = new Set(['host', 'flow', 'work', 'spine']);
 
 const anId = is.optional(is.nullable(is.matching(/^[\da-f]{32}$/, 'an id of 32 hexadecimal digits')));
 const aString = is.optional(is.string);
@@ -118,7 +122,12 @@ export class HostCalls {
   say<T>(contract: Contract<T>, data: T, headers: Partial<EnvelopeFields<T>> = {}): Promise<Json> {
     return new Promise((resolve, reject) => {
       const envelope = this.#buildEnvelope(contract, data, headers);
-      this.#deliverWithRetries(contract.type, (acknowledge) => this.#host.deliver(envelope, acknowledge), resolve, reject);
+      this.#deliverWithRetries(
+        describeMessage(contract),
+        (acknowledge) => this.#host.deliver(envelope, acknowledge),
+        resolve,
+        reject,
+      );
     });
   }
 
@@ -200,6 +209,10 @@ function withoutUndefined<T extends object>(headers: T): T {
   return Object.values(headers).includes(undefined)
     ? (Object.fromEntries(Object.entries(headers).filter(([, value]) => value !== undefined)) as T)
     : headers;
+}
+
+function describeMessage({ type }: Pick<Contract, 'type'>): string {
+  return INTERNAL_DOMAINS.has(type.split('.')[0]!) ? 'the request' : contractName(type);
 }
 
 function refusalError(what: string, { reason, detail }: Refusal): SkeinError {

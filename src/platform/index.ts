@@ -26,7 +26,17 @@ export { acceptCapability, type CapabilityFile, grantCapability } from './policy
 export { type PolicyCase, readCases } from './policy/cases.ts';
 export { locateHome, findProjectRoot } from './home-location.ts';
 export type { HaltRow, DrillReport, HaltReport, HaltRequest, OperatorsReport, ResumeReport, HaltAnswer } from './halt/types.ts';
-export type { Outcome, Problem, DeadLetterDone, RaisedLimit, Explanation, ExplanationLine, Allowances } from './types.ts';
+export { NEXT_ACTIONS, nextStep } from './next-step.ts';
+export type {
+  NextStep,
+  Outcome,
+  Problem,
+  DeadLetterDone,
+  RaisedLimit,
+  Explanation,
+  ExplanationLine,
+  Allowances,
+} from './types.ts';
 export {
   UNATTENDED_DAILY_USD,
   mergeAllowances,

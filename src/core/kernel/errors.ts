@@ -32,15 +32,29 @@ export class InvalidOptionError extends TypeError implements SkeinError {
   readonly retryable: boolean = false;
 }
 
+/** What is wrong with one field of a value, in words for the person who typed it. */
+export interface FieldError {
+  /** A JSON Pointer, such as `/items/0/price`. `/` is the value itself. */
+  readonly path: string;
+  /** Such as "must not be empty". */
+  readonly problem: string;
+}
+
 /** A value is not JSON, or violates its contract. */
 export class InvalidDataError extends SkeinError {
   override readonly name: string = 'InvalidDataError';
   /** Where the first problem is, such as `/items/0/price`. `/` is the value itself. */
   readonly path: string;
+  /** @internal The fields that violate the contract, for a form to show. */
+  readonly fields: readonly FieldError[];
 
-  constructor(message: string, options: { readonly path?: string; readonly cause?: unknown } = {}) {
+  constructor(
+    message: string,
+    options: { readonly path?: string; readonly fields?: readonly FieldError[]; readonly cause?: unknown } = {},
+  ) {
     super('invalid-data', message, options);
     this.path = options.path ?? '/';
+    this.fields = options.fields ?? [];
   }
 }
 

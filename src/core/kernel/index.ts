@@ -25,6 +25,7 @@ export {
   CancelledError,
   ClosedError,
   type ErrorInfo,
+  type FieldError,
   InvalidDataError,
   InvalidOptionError,
   MessageFailedError,

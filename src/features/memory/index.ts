@@ -33,7 +33,7 @@ export {
   importMemories,
   MemoryImportError,
 } from './transfer/import.ts';
-export { hostNames, listMemories, type StoredMemory } from './list-memories.ts';
+export { hostNames, listMemories, readMemoryVersion, type StoredMemory } from './list-memories.ts';
 export { type Cipher, openValue, sealValue, passphraseCipher, clusterMemoryCipher } from './shared/cipher.ts';
 export type { SharedRows } from './shared/rows.ts';
 export { type PendingLearnRequest, pendingDirectory, pendingFiles } from './pending-learns.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import * as memory from '../../core/contracts/memory.ts';
 import { listHosts, type StoredHost } from '../../platform/stored-hosts.ts';
 import { hostId } from '../../platform/host-address.ts';
-import { readStore } from '../../runtime/embedded/store/reading.ts';
+import { readStore, withSnapshot } from '../../runtime/embedded/store/reading.ts';
 import { hasMemory, MEMORY_REALM } from './location.ts';
 
 export interface StoredMemory {
@@ -33,6 +33,12 @@ export function listMemories(home: string): readonly StoredMemory[] {
       return { host: name === unnamed ? null : name, realm, ledger: label, store, pid, isEncrypted };
     }),
   );
+}
+
+/** A text that changes when something is learned, corrected or erased in a memory. Throws `StoreError`. */
+export function readMemoryVersion({ store }: StoredMemory): string {
+  const query = "SELECT count(*) || '.' || total(octet_length(value)) AS version FROM main.record WHERE room = ?";
+  return withSnapshot(store, (database) => String(database.prepare(query).get(memory.MEMORY_ROOM)!['version']));
 }
 
 /**

@@ -9,6 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { work } from '../../core/contracts/index.ts';
 import { errorMessage } from '../../core/kernel/index.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
+import { nextStep } from '../../platform/next-step.ts';
 import { ProblemError, refuse, unwrap } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import type {
@@ -74,7 +75,7 @@ export async function checkRecordable(site: Site, run: string, action: string): 
   const isInterrupted = stored.value.reading.owner === null && stored.value.view.run.endedAt === null;
   if (!isInterrupted) return { ok: true, value: null };
   const what = `run ${run} was interrupted, so its ledger cannot record ${action}`;
-  return refuse({ kind: 'refused', what, next: `skein resume ${run}` });
+  return refuse({ kind: 'refused', what, ...nextStep('resume-run', run) });
 }
 
 function landSite(site: Site): Site & LandSite {
@@ -101,6 +102,7 @@ export async function dismiss(site: Site, run: string, id: string, by = ''): Pro
         kind: 'refused',
         what: `task ${id} is still in progress`,
         next: `skein task cancel ${shellWord(id)} --run ${run}`,
+        step: { action: 'show-run', run, task: id },
       });
     }
     if (reading.owner === null && view.run.endedAt === null) {
@@ -108,12 +110,13 @@ export async function dismiss(site: Site, run: string, id: string, by = ''): Pro
         kind: 'refused',
         what: `run ${run} was interrupted, so its ledger cannot record that`,
         next: `skein resume ${run}, or skein runs drop ${run}`,
+        step: { action: 'resume-run', run },
       });
     }
     const dismissal = { run, task: originalId(task), mark: progressMark(task) };
     const failure = await recordInLedger(site, by, (person) => ({ kind: 'dismissal', dismissal: { ...dismissal, by: person } }));
     if (failure !== null) {
-      throw new ProblemError({ kind: 'refused', what: `task ${id} was not dismissed: ${failure}`, next: `skein status ${run}` });
+      throw new ProblemError({ kind: 'refused', what: `task ${id} was not dismissed: ${failure}`, ...nextStep('show-run', run) });
     }
     return task;
   });

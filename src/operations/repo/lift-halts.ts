@@ -78,5 +78,8 @@ function findInAllTrees({ places }: Site, id: string): TreeHalt[] {
 
 function refusedElsewhere(id: string, halt: TreeHalt, { problem }: Extract<Outcome<never>, { ok: false }>): Outcome<never> {
   const what = `${id} stays active in the working tree ${dirname(halt.home)}, where it is ${halt.id}: ${problem.what}`;
-  return { ok: false, problem: { ...problem, what, next: `${problem.next} --home ${shellWord(halt.home)}` } };
+  return {
+    ok: false,
+    problem: { kind: problem.kind, what, details: problem.details, next: `${problem.next} --home ${shellWord(halt.home)}` },
+  };
 }

@@ -12,6 +12,7 @@ import { claimedRuns, emptyRunClaimTime, readTombstone, workingTrees } from '../
 import { readStore } from '../../runtime/embedded/store/reading.ts';
 import { writeAtomic } from '../../runtime/embedded/atomic-file.ts';
 import { Halts } from '../../platform/halt/halts.ts';
+import { nextStep } from '../../platform/next-step.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { RunOutline } from './run-outline.ts';
 import { runGauges, viewFromRecords } from '../../features/run/projection.ts';
@@ -188,7 +189,7 @@ export async function missingRun(site: Site, run: string): Promise<{ readonly ok
 async function notStarted(site: Site, run: string): Promise<{ readonly ok: false; readonly problem: Problem }> {
   const claimedAt = await emptyRunClaimTime(site.io, site.repository, run);
   if (claimedAt !== null && claimedAt > Date.now() - STARTING_MS) {
-    return refuse({ kind: 'refused', what: `run ${run} is still starting and has no record yet`, next: `skein status ${run}` });
+    return refuse({ kind: 'refused', what: `run ${run} is still starting and has no record yet`, ...nextStep('show-run', run) });
   }
   return refuse({
     kind: 'refused',
@@ -231,15 +232,15 @@ export function unknownRun(site: Site, run: string): { readonly ok: false; reado
     return refuse({ kind: 'usage', what: `there is no ledger ${run} in this state directory`, next: 'skein verify --all' });
   }
   const message = readTombstone(site.places.home, run);
-  if (message === '') return refuse({ kind: 'usage', what: `run ${run} was removed`, next: 'skein runs' });
+  if (message === '') return refuse({ kind: 'usage', what: `run ${run} was removed`, ...nextStep('list-runs') });
   if (message !== null) {
     const where = 'the fleet that started it can explain the work for as long as it keeps that history';
     return refuse({ kind: 'usage', what: `run ${run} was removed`, details: [where], next: `skein explain ${message}` });
   }
-  return refuse({ kind: 'usage', what: `there is no run ${run} in this repository`, next: 'skein runs' });
+  return refuse({ kind: 'usage', what: `there is no run ${run} in this repository`, ...nextStep('list-runs') });
 }
 
 export function alreadyRunningProblem(run: string, pid: number | null): { readonly ok: false; readonly problem: Problem } {
   const who = pid === null ? 'another process' : `process ${pid}`;
-  return refuse({ kind: 'refused', what: `run ${run} is already running in ${who}`, next: `skein status ${run}` });
+  return refuse({ kind: 'refused', what: `run ${run} is already running in ${who}`, ...nextStep('show-run', run) });
 }

@@ -2,6 +2,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { nextStep } from '../../platform/next-step.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { lockFile } from '../../runtime/embedded/file-lock.ts';
@@ -33,7 +34,11 @@ export async function startOnce<T>(site: Site, id: string, start: () => Promise<
     for (const run of await runsWithStore(site)) {
       const stored = await storedRun(site, run);
       if (stored.ok && stored.value.view.run.spec.request?.id === id) {
-        return refuse({ kind: 'refused', what: `nothing was started: run ${run} has the id ${id}`, next: `skein status ${run}` });
+        return refuse({
+          kind: 'refused',
+          what: `nothing was started: run ${run} has the id ${id}`,
+          ...nextStep('show-run', run),
+        });
       }
     }
     return await start();

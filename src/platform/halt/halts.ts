@@ -263,7 +263,9 @@ export class Halts {
         liftedBy === 'thaw' ? `skein thaw ${scope === 'global' ? 'all' : displayName(scope)}` : `skein resume ${there ?? id}`;
       const next = liftedBy === null ? '' : there === undefined ? liftCommand : `${liftCommand}, on the followed machine`;
       const details = [`${id} by ${by}: ${reason === '' ? 'no reason given' : reason}`];
-      return { ok: true, value: { kind: 'policy', what: `${displayName(scope)} is ${level}: nothing can start`, details, next } };
+      const what = `${displayName(scope)} is ${level}: nothing can start`;
+      const step = next === liftCommand ? { step: { action: 'lift-halt' } as const } : {};
+      return { ok: true, value: { kind: 'policy', what, details, next, ...step } };
     });
     return asked.ok ? asked.value : asked.problem;
   }

@@ -95,7 +95,7 @@ export function createGuardedServer(
         `more than ${isAuthenticated ? AUTHENTICATED_PER_SECOND : requestsPerSecond} requests per second from this address`,
       ];
     }
-    return Number(length) > bodyBytesMax ? [413, `the request body exceeds ${bodyBytesMax} bytes`] : null;
+    return Number(length) > bodyBytesMax ? [413, `the request is too large; the limit is ${bodyBytesMax / 2 ** 20} MiB`] : null;
   }
 
   async function handleRequest(request: IncomingMessage, response: ServerResponse): Promise<void> {

@@ -69,6 +69,7 @@ export async function createApp(context: ApiContext, options: AppOptions): Promi
       if (person === null) {
         throw new ApiError(401, 'unauthenticated', 'the credentials are missing, invalid or expired', {
           next: 'send Authorization: Bearer TOKEN, or open the URL that the server printed',
+          step: { action: 'sign-in' },
         });
       }
       await access.authorize(person, role, http);

@@ -68,7 +68,7 @@ export async function runDetached<T>(context: ApiContext, { person, args, stdin 
     child.stdin?.on('error', () => {}).end(stdin); // a child that exits without reading its input reports the reason itself
     for (;;) {
       await sleep(POLL_MS);
-      if (server.isClosed) throw new ApiError(503, 'closed', `the server is closing; skein ${args[0]} may still take effect`);
+      if (server.isClosed) throw new ApiError(503, 'closed', 'the server is closing; the request may still take effect');
       // Read before the state, so that a command that takes effect and exits in between does not count as failed.
       const [exit] = exits;
       const result = await effect();
@@ -77,7 +77,10 @@ export async function runDetached<T>(context: ApiContext, { person, args, stdin 
       const document = parseJson(readEnd(stdout, OUTPUT_BYTES_MAX), null) as (Problem & { readonly schema?: string }) | null;
       if (document?.schema === 'skein.problem.v1') throw problemToApiError(document);
       const details = readEnd(stderr, ERROR_BYTES_MAX).split('\n').filter(Boolean);
-      throw new ApiError(500, 'failed', `skein ${args[0]} ${exit} before it took effect`, { details, next: 'skein doctor' });
+      throw new ApiError(500, 'failed', `the run's process ${exit} before the request took effect`, {
+        details,
+        next: 'skein doctor',
+      });
     }
   } finally {
     server.pending -= 1;

@@ -124,11 +124,11 @@ export async function sendMessage(
   const request = { op: 'send', type, data: copyJson(data, type), token: randomUUID(), ...more } as const;
   const { id, conflict, state } = await askFleet(fleet, key === undefined ? request : { ...request, key }, signal);
   if (conflict !== true) return { id, type, ...(state && { state }) };
-  throw new ApiError(
-    422,
-    'idempotency-conflict',
-    `nothing was sent: message ${id} has the same ${more.id === undefined ? 'idempotency key' : 'id'}, but different data`,
-  );
+  const name = more.id === undefined ? 'idempotency key' : 'id';
+  const fields = [{ path: `/${name.replace(' ', '-')}`, problem: 'was already used for a message with different data' }];
+  throw new ApiError(422, 'idempotency-conflict', `nothing was sent: message ${id} has the same ${name}, but different data`, {
+    fields,
+  });
 }
 
 const waiters = new WeakMap<FleetConnection, ResultWaiters>();

@@ -4,6 +4,7 @@ import type { Context } from 'hono';
 import type { TObject, TSchema } from 'typebox';
 import { parseExactJson } from '../../core/kernel/exact-json.ts';
 import { errorMessage } from '../../core/kernel/index.ts';
+import { toFieldErrors } from '../../core/protocol/schemas/field-errors.ts';
 import { schemaLibrary } from '../../platform/index.ts';
 import { hint } from '../shared/nearest.ts';
 import { ApiError } from './errors.ts';
@@ -30,7 +31,8 @@ export function violations(schema: TSchema, value: unknown): string[] {
 export function validated(schema: TSchema, value: unknown, what: string, status = 400): unknown {
   const details = violations(schema, value);
   if (details.length === 0) return value;
-  throw new ApiError(status, 'invalid-request', `${what} is invalid: ${details[0]}`, { details });
+  const fields = toFieldErrors(schemaLibrary().Errors(schema, value)[1]);
+  throw new ApiError(status, 'invalid-request', `${what} is invalid: ${details[0]}`, { details, fields });
 }
 
 /** Reads and validates the query. Unknown parameters are rejected, and only array parameters may be repeated. */
@@ -73,7 +75,8 @@ export function readBody(http: Http, bytesMax = BODY_BYTES_MAX): Promise<string>
 }
 
 async function receiveBody(http: Http, bytesMax: number): Promise<string> {
-  const tooLarge = (): ApiError => new ApiError(413, 'payload-too-large', `the request body exceeds ${bytesMax} bytes`);
+  const tooLarge = (): ApiError =>
+    new ApiError(413, 'payload-too-large', `the request is too large; the limit is ${bytesMax / 2 ** 20} MiB`);
   if (Number(http.req.header('content-length')) > bytesMax) throw tooLarge();
   const parts: Buffer[] = [];
   let bytes = 0;

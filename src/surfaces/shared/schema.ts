@@ -7,6 +7,7 @@ import { type Static, type TSchema, Type } from 'typebox';
 import { described } from '../../core/protocol/schemas/described.ts';
 import { SkeinFile } from '../../features/run/config/skein-file.ts';
 import { EvidenceJson } from './evidence-schema.ts';
+import { NextStep } from './next-step-schema.ts';
 
 export { EvidenceJson };
 
@@ -775,6 +776,7 @@ export const ProblemDocument = Type.Object(
     what: described('What failed. The wording may change between releases.', Text),
     details: Type.Array(Text),
     next: described('The suggested command or action; may be empty.', Text),
+    step: Type.Optional(NextStep),
     rehearsal: described('A simulated estimate of the run. Present when there are tasks but no agent.', Type.Optional(Rehearsal)),
   },
   { ...closed, $id: 'urn:skein:schema:problem.v1', title: 'Error' },

@@ -101,8 +101,9 @@ export async function conclude(surface: Surface, json: boolean, commandResult: P
   }
 }
 
-export function problemDocument({ kind, what, details, next }: Problem): ProblemDocument {
-  return { schema: 'skein.problem.v1', exit: EXIT[kind], kind, what: hideLogins(what), details: details.map(hideLogins), next };
+export function problemDocument({ kind, what, details, next, step }: Problem): ProblemDocument {
+  const texts = { what: hideLogins(what), details: details.map(hideLogins), next };
+  return { schema: 'skein.problem.v1', exit: EXIT[kind], kind, ...texts, ...(step && { step }) };
 }
 
 /** Prints a problem and returns its exit code. `more` is added to the JSON document only. */

@@ -1,5 +1,14 @@
 /** Schemas of Zod, Valibot, ArkType and other libraries that implement Standard Schema (https://standardschema.dev). */
-import { copyJson, getField, InvalidOptionError, isPlainObject, errorMessage, jsonPointer } from '../../kernel/index.ts';
+import {
+  copyJson,
+  type FieldError,
+  getField,
+  InvalidOptionError,
+  isPlainObject,
+  errorMessage,
+  jsonPointer,
+} from '../../kernel/index.ts';
+import { WRONG_FORMAT } from './field-errors.ts';
 import type { SchemaObject } from './json-schema.ts';
 
 /** The part of the Standard Schema interface, version 1, that a schema needs to be used in a contract. */
@@ -16,11 +25,16 @@ export interface StandardSchema<I = unknown, O = I> {
 export interface Finding {
   readonly path: string;
   readonly message: string;
+  /** What a form shows, if that differs from `path` and `message`. */
+  readonly fields?: readonly FieldError[];
 }
 
 export type Validated = { readonly value: unknown; readonly findings?: undefined } | { readonly findings: readonly Finding[] };
 
 interface Issue {
+  /** The regular expression that a text does not match, as Zod and as Valibot give it. */
+  readonly pattern?: unknown;
+  readonly requirement?: unknown;
   readonly message: string;
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
 }
@@ -106,6 +120,10 @@ function librarySchemaFields(schema: unknown): readonly string[] {
   return each.every((names) => names.length > 0) ? [...new Set(each.flat())] : [];
 }
 
-function toFinding({ message, path = [] }: Issue): Finding {
-  return { path: jsonPointer(Array.from(path, (part) => (typeof part === 'object' ? part.key : part))), message };
+function toFinding({ message, path: parts = [], pattern, requirement }: Issue): Finding {
+  const path = jsonPointer(Array.from(parts, (part) => (typeof part === 'object' ? part.key : part)));
+  // The libraries' default message quotes the expression. One that the schema's author wrote is meant for people.
+  const expression = requirement instanceof RegExp ? String(requirement) : pattern;
+  const quotesPattern = typeof expression === 'string' && message.includes(expression);
+  return { path, message, ...(quotesPattern && { fields: [{ path, problem: WRONG_FORMAT }] }) };
 }

@@ -5,6 +5,7 @@
 import type { TSchema } from 'typebox';
 import { copyJson, InvalidDataError, InvalidOptionError, isPlainObject, errorMessage, jsonPointer } from '../../kernel/index.ts';
 import { truncateAfter } from '../../kernel/truncate.ts';
+import { toFieldErrors } from './field-errors.ts';
 import { type Checker, validatorLibrary } from './schema.ts';
 import { findSchemaMistake } from './schema-mistakes.ts';
 import {
@@ -76,7 +77,12 @@ export function jsonSchemaValidator<T, I = never>(owner: string, schema: TSchema
   const findings = (value: unknown): readonly Finding[] => {
     try {
       const errors = checker().Errors(value)[1].slice(0, FINDINGS_MAX);
-      return errors.map(({ instancePath, message }) => ({ path: instancePath || '/', message }));
+      // One field can have several errors, so the first finding carries the fields of all.
+      return errors.map(({ instancePath, message }, i) => ({
+        path: instancePath || '/',
+        message,
+        fields: i === 0 ? toFieldErrors(errors) : [],
+      }));
     } catch (error) {
       return [{ path: '/', message: `validation threw: ${errorMessage(error)}` }];
     }
@@ -147,7 +153,14 @@ export function isViolation(error: unknown): boolean {
 
 function violation(what: string, findings: readonly Finding[]): InvalidDataError {
   const message = `${what} violates its contract: ${findings.map(formatFinding).join('; ')}`;
-  const error = new InvalidDataError(message, { path: findings[0]?.path ?? '/' });
+  const fields = findings
+    .flatMap((finding) => finding.fields ?? [{ path: finding.path, problem: finding.message }])
+    .slice(0, FINDINGS_MAX)
+    .map(({ path, problem }) => ({
+      path: truncateAfter(path, MESSAGE_CHARS_MAX),
+      problem: truncateAfter(problem, MESSAGE_CHARS_MAX),
+    }));
+  const error = new InvalidDataError(message, { path: findings[0]?.path ?? '/', fields });
   violations.add(error);
   return error;
 }

@@ -6,6 +6,7 @@ import {
   type AnswerTo,
   CancelledError,
   ClosedError,
+  type FieldError,
   InvalidDataError,
   InvalidOptionError,
   MessageFailedError,
@@ -149,6 +150,7 @@ export interface WireError {
   readonly retryable: boolean;
   readonly reason?: string;
   readonly path?: string;
+  readonly fields?: readonly FieldError[];
 }
 
 export function encodeError(error: unknown): WireError {
@@ -159,6 +161,7 @@ export function encodeError(error: unknown): WireError {
     retryable,
     ...(typeof reason === 'string' ? { reason } : {}),
     ...(typeof path === 'string' ? { path } : {}),
+    ...(error instanceof InvalidDataError && error.fields.length > 0 && { fields: error.fields }),
   };
 }
 

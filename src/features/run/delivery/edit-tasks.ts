@@ -4,6 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { work } from '../../../core/contracts/index.ts';
+import { nextStep } from '../../../platform/next-step.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { REQUEST_BYTES_MAX } from '../../../runtime/embedded/control/server.ts';
@@ -40,7 +41,7 @@ export async function addTask(site: Site, run: string, task: NewTask, options: A
       before.value.view.run.spec.directory,
     );
     if (!parsed.ok) {
-      const details = parsed.problems.map(({ what, todo }) => `${what}; ${todo}`);
+      const details = parsed.problems.map(({ what, todo }, i) => (i === 0 ? todo : `${what}; ${todo}`));
       return refuse({
         kind: 'usage',
         what: `the task was not added: ${parsed.problems[0]!.what}`,
@@ -54,7 +55,7 @@ export async function addTask(site: Site, run: string, task: NewTask, options: A
     const tooLarge = whyTooLarge(request);
     if (tooLarge !== null) return refuse({ kind: 'usage', what: `the task ${tooLarge}`, next: 'shorten it, or point to a file' });
     if (ids.includes(request.task)) {
-      return refuse({ kind: 'refused', what: `run ${run} already has a task ${request.task}`, next: `skein status ${run}` });
+      return refuse({ kind: 'refused', what: `run ${run} already has a task ${request.task}`, ...nextStep('show-run', run) });
     }
     const added = await enqueue(site, [request], options);
     if (added.ok) return { ok: true, value: added.value[0]! };
@@ -106,10 +107,10 @@ export async function cancelTask(site: Site, run: string, id: string, options: T
     const task = view.tasks.find(({ spec }) => spec.id === id);
     if (tries > 0 && task?.cancelledBy === by) return { ok: true, value: task };
     const why = task === undefined ? `run ${run} has no task ${id}` : whyNotCancelled(view.run, task);
-    if (why !== null) return refuse({ kind: 'refused', what: why, next: `skein status ${run}` });
-    if (!live) return refuse({ kind: 'refused', what: `run ${run} was interrupted`, next: `skein resume ${run}` });
+    if (why !== null) return refuse({ kind: 'refused', what: why, ...nextStep('show-run', run) });
+    if (!live) return refuse({ kind: 'refused', what: `run ${run} was interrupted`, ...nextStep('resume-run', run) });
     if (failure !== '' || tries === TRIES_MAX) {
-      return refuse({ kind: 'refused', what: failure || `run ${run} did not take the request`, next: `skein status ${run}` });
+      return refuse({ kind: 'refused', what: failure || `run ${run} did not take the request`, ...nextStep('show-run', run) });
     }
     if (tries > 0) await sleep(POLL_MS);
     failure = (await send(site, 'cancel-task', { run, task: id, by })) ?? '';
@@ -144,17 +145,17 @@ async function enqueue(
     }
 
     const progressNote = `${requests.length - missing.length} of ${requests.length} tasks are in the run; adding the file again skips them`;
-    const refused = (what: string, next = `skein status ${run}`): Outcome<never> =>
-      refuse({ kind: 'refused', what, details: missing.length < requests.length ? [progressNote] : [], next });
+    const refused = (what: string, next = nextStep('show-run', run)): Outcome<never> =>
+      refuse({ kind: 'refused', what, details: missing.length < requests.length ? [progressNote] : [], ...next });
     const why = whyNotAdded(view.run, view.tasks, missing);
     if (why !== null) return refused(why);
-    if (!live) return refused(`run ${run} was interrupted`, `skein resume ${run}`);
+    if (!live) return refused(`run ${run} was interrupted`, nextStep('resume-run', run));
     const capacity = addedTaskCapacity(view.tasks);
     if (capacity < missing.length && !wait) {
-      return refused(
-        describeFullQueue(view, capacity, missing.length),
-        'add --wait to wait for room, or try again when tasks have ended',
-      );
+      return refused(describeFullQueue(view, capacity, missing.length), {
+        next: 'add --wait to wait for room, or try again when tasks have ended',
+        step: { action: 'try-again' },
+      });
     }
     if (failure !== '' || tries === TRIES_MAX) return refused(failure || `run ${run} did not take the request`);
 
@@ -257,7 +258,9 @@ function whyNotAddable(
 
 function whyTooLarge(request: work.AddTask): string | null {
   const bytes = jsonByteLength(request);
-  return bytes > TASK_BYTES_MAX ? `has ${bytes} bytes; the limit is ${TASK_BYTES_MAX}` : null;
+  return bytes > TASK_BYTES_MAX
+    ? `has ${Math.ceil(bytes / 1000)} kB; the limit is ${Math.floor(TASK_BYTES_MAX / 1000)} kB`
+    : null;
 }
 
 function describeFullQueue({ run }: RunView, capacity: number, wanted: number): string {

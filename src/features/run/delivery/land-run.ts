@@ -60,6 +60,7 @@ export function landRun(
         kind: 'refused',
         what: `run ${run} has no ready changes to put on your branch`,
         next: `skein runs open ${run}`,
+        step: { action: 'show-run', run },
       });
     }
     const chosen = tasks.length === 0 ? await undismissedTasks(site.repository, view) : tasks;
@@ -214,6 +215,7 @@ class Lander {
         kind: 'refused',
         what: `${changes} fail the checks on ${branch}${leftOut}`,
         next: `skein runs show ${run}${repair}`,
+        step: { action: 'show-run', run },
         details: violations.map(violationText),
       });
     }
@@ -322,11 +324,14 @@ class Lander {
     if (conflict !== undefined && this.#asked.size === 0) {
       steps.push(`let its agent resolve the conflict: ${this.#command(conflict)}`);
     }
+    const { run } = this.#view.run.spec;
+    const isOnlyManual = steps.length === 1 && steps[0] === refusal.todo;
     const why = conflict?.rejection === undefined ? [] : conflict.rejection.split('\n');
     return new ProblemError({
       kind: 'refused',
       what: message,
-      next: steps.join('; or ') || `skein status ${this.#view.run.spec.run}`,
+      next: steps.join('; or ') || `skein status ${run}`,
+      ...(!isOnlyManual && { step: { action: conflict === undefined ? 'show-run' : 'land', run } }),
       details: [...paths, ...why],
     });
   }
@@ -334,7 +339,7 @@ class Lander {
   #planChanged(branch: string): ProblemError {
     const { run } = this.#view.run.spec;
     const what = `${branchName(branch)} or run ${run} has changed since that plan was made; nothing was landed`;
-    return new ProblemError({ kind: 'refused', what, next: `skein land ${run} --dry-run` });
+    return new ProblemError({ kind: 'refused', what, next: `skein land ${run} --dry-run`, step: { action: 'try-again' } });
   }
 
   /** The command that lands the same tasks. */

@@ -3,6 +3,7 @@
  * run if it has ended.
  */
 import type { work } from '../../../core/contracts/index.ts';
+import { nextStep } from '../../../platform/next-step.ts';
 import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { repositoryAt } from '../../../shared/workspace/repository/git.ts';
@@ -70,14 +71,14 @@ export function mergeIntoRun(
       const merge = { commit, ...picked, ...(replaces === undefined ? {} : { replaces }) };
       const reply = { run, task: task.spec.id, id, by, text: '', merge };
       const why = replyRejectionReason(view.run, view.tasks.length, task, reply);
-      if (why !== null) throw new ProblemError({ kind: 'refused', what: why, next: `skein status ${run}` });
+      if (why !== null) throw new ProblemError({ kind: 'refused', what: why, ...nextStep('show-run', run) });
 
       await keepRef(io, await repositoryAt(io, repository), `refs/skein/${run}/merge.${commit}`, commit);
       const opened: LiveRun | null = await deliverReply(site, reply, live);
       resumed ??= opened;
     }
 
-    throw new ProblemError({ kind: 'refused', what: `run ${run} did not take the request`, next: `skein status ${run}` });
+    throw new ProblemError({ kind: 'refused', what: `run ${run} did not take the request`, ...nextStep('show-run', run) });
   });
 }
 
@@ -96,7 +97,7 @@ function chooseResolvingTask({ run, tasks }: RunView, conflicts: readonly string
     landed.at(-1) ??
     tasks.at(-1);
   if (chosen === undefined) {
-    throw new ProblemError({ kind: 'refused', what: `run ${run.spec.run} has no task`, next: `skein status ${run.spec.run}` });
+    throw new ProblemError({ kind: 'refused', what: `run ${run.spec.run} has no task`, ...nextStep('show-run', run.spec.run) });
   }
   return current(chosen);
 }

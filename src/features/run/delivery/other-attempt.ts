@@ -20,18 +20,20 @@ export async function editsOfAttempt(site: CheckoutSite, view: RunView, id: stri
   const task = view.tasks.find(({ spec }) => spec.id === id)!;
   const current = currentTask(view.tasks, id)!;
   const next = `skein explain ${run} ${shellWord(id)}`;
+  const step = { action: 'try-again' } as const;
   const picked = task.attempts.find((attempt) => attempt.fence === fence);
   if (picked?.change == null) {
-    throw new ProblemError({ kind: 'usage', what: `task ${id} has no attempt ${fence} with a change`, next });
+    throw new ProblemError({ kind: 'usage', what: `task ${id} has no attempt ${fence} with a change`, next, step });
   }
   if (picked.outcome === task.state) {
-    throw new ProblemError({ kind: 'refused', what: `task ${id} has the change of attempt ${fence} already`, next });
+    throw new ProblemError({ kind: 'refused', what: `task ${id} has the change of attempt ${fence} already`, next, step });
   }
   if (current !== task) {
     throw new ProblemError({
       kind: 'refused',
       what: `task ${id} has been continued as ${current.spec.id}`,
       next: `skein reply ${run} ${shellWord(id)} -m TEXT`,
+      step: { action: 'reply', run, task: id },
     });
   }
   const edit = task.state === 'landed' ? await swapOnTip(site, view, task, picked) : { change: picked.change, base: picked.base };
@@ -59,6 +61,7 @@ async function swapOnTip(
         kind: 'refused',
         what,
         next: `skein reply ${spec.run} ${shellWord(task.spec.id)} -m TEXT`,
+        step: { action: 'reply', run: spec.run, task: task.spec.id },
         details: merged.conflicts,
       });
     }

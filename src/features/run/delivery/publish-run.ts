@@ -1,4 +1,5 @@
 /** Implements `skein pr RUN`: it pushes a run's branch, and opens or updates its pull request. */
+import { nextStep } from '../../../platform/next-step.ts';
 import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { derivedCommitMatcher, RunHistory } from '../../../shared/workspace/repository/landed.ts';
@@ -91,7 +92,7 @@ async function updateBranch(context: Context, view: RunView): Promise<RunView> {
   const readHistory = async (): Promise<RunHistory> => {
     const history = await RunHistory.read(site.io, site.repository, run);
     if (history === null) {
-      throw new ProblemError({ kind: 'missing', what: `run ${run} has no branch skein/${run}`, next: 'skein runs' });
+      throw new ProblemError({ kind: 'missing', what: `run ${run} has no branch skein/${run}`, ...nextStep('list-runs') });
     }
     return history;
   };

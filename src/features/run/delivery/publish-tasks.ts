@@ -8,6 +8,7 @@
 import { violationText } from '../../../core/structures/plain-names.ts';
 import { hint } from '../../../core/kernel/edit-distance.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
+import { nextStep } from '../../../platform/next-step.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { repositoryAt } from '../../../shared/workspace/repository/git.ts';
@@ -56,12 +57,12 @@ export function tasksToPublish({ run: { spec }, tasks }: RunView, named: readonl
   const landed = tasks.filter(({ state, follows }) => state === 'landed' && follows === undefined).map((task) => task.spec.id);
   const originals = named.map((id) => {
     const task = tasks.find((one) => one.spec.id === id);
-    const next = `skein status ${spec.run}`;
+    const next = nextStep('show-run', spec.run);
     if (task === undefined) {
-      throw new ProblemError({ kind: 'usage', what: `run ${spec.run} has no task ${id}${hint(id, landed)}`, next });
+      throw new ProblemError({ kind: 'usage', what: `run ${spec.run} has no task ${id}${hint(id, landed)}`, ...next });
     }
     if (!landed.includes(task.follows ?? id)) {
-      throw new ProblemError({ kind: 'refused', what: `task ${id} of run ${spec.run} is not ready`, next });
+      throw new ProblemError({ kind: 'refused', what: `task ${id} of run ${spec.run} is not ready`, ...next });
     }
     return task.follows ?? id;
   });
@@ -144,6 +145,7 @@ class TaskPublisher {
           kind: problem.kind,
           what: `it needs task ${task}, which was not published`,
           next: problem.next,
+          ...(problem.step && { step: problem.step }),
         });
       });
     this.#stacks.set(task, stack);
@@ -181,7 +183,7 @@ class TaskPublisher {
 
       const history = await RunHistory.read(site.io, site.repository, run);
       if (history === null) {
-        throw new ProblemError({ kind: 'missing', what: `run ${run} has no branch skein/${run}`, next: 'skein runs' });
+        throw new ProblemError({ kind: 'missing', what: `run ${run} has no branch skein/${run}`, ...nextStep('list-runs') });
       }
       const taskCommits = history.landings.filter((one) => this.#originalTaskId(one.task) === task);
 
@@ -241,6 +243,7 @@ class TaskPublisher {
             kind: 'refused',
             what: `task ${task} fails the checks on a branch of its own`,
             next: this.#adviceForInseparable(task),
+            step: { action: 'reply', run: spec.run, task },
             details,
           });
         }
@@ -312,6 +315,7 @@ class TaskPublisher {
         kind: 'refused',
         what,
         next: canResolve ? `skein pr ${spec.run} ${shellWord(task)}` : this.#adviceForInseparable(task),
+        step: { action: 'reply', run: spec.run, task },
         details: conflicts,
       });
     }

@@ -100,6 +100,7 @@ export class ReadyWork {
             what,
             details: picked.conflicts,
             next: `skein land ${shellWord(task)}, or run every task again with --rerun`,
+            step: { action: 'land', run: branch.run, task },
           });
         }
         if (picked.commit !== onto) tasks.set(id, [...(tasks.get(id) ?? []), task]);

@@ -1,6 +1,7 @@
 /** Decides what the preview of a task serves: which commit, and with which commands. */
 import { posix } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
+import { nextStep } from '../../../platform/next-step.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import { type GitIo, type ReadTree, readTree } from '../../../shared/workspace/index.ts';
 import { gitOk } from '../../../shared/workspace/repository/git.ts';
@@ -112,7 +113,7 @@ function shownCommit({ run }: RunView, task: work.TaskRecord): string {
     throw new ProblemError({
       kind: 'refused',
       what: `task ${id} has no ready or held change to preview`,
-      next: `skein status ${run.spec.run}`,
+      ...nextStep('show-run', run.spec.run),
     });
   }
   return commit;

@@ -1,8 +1,12 @@
 /**
  * The console's low-level HTTP client. It adds the bearer token, turns failures into `ApiError`s, and parses server-sent events.
  */
+import type { components } from '../../../../schema/http-api.d.ts';
 import { Store } from './store.ts';
 import { token } from './token.ts';
+
+export type NextStep = components['schemas']['NextStep'];
+export type FieldError = components['schemas']['FieldError'];
 
 export interface Problem {
   /** The HTTP status, or 0 if the server could not be reached. */
@@ -11,6 +15,8 @@ export interface Problem {
   readonly detail: string;
   readonly details?: readonly string[];
   readonly next?: string;
+  readonly step?: NextStep;
+  readonly fields?: readonly FieldError[];
 }
 
 export class ApiError extends Error {

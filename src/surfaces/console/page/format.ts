@@ -24,6 +24,11 @@ export function formatDollars(dollars: number): string {
   return dollars.toLocaleString('en', { style: 'currency', currency: 'USD', ...digits });
 }
 
+export function formatBytes(bytes: number): string {
+  const power = Math.min(4, Math.floor(Math.log10(Math.max(1, bytes)) / 3));
+  return `${Number((bytes / 1000 ** power).toPrecision(3))} ${['B', 'kB', 'MB', 'GB', 'TB'][power]}`;
+}
+
 /** A count with its noun, such as `1 task` or `2,000 tasks`. */
 export function plural(count: number, one: string, many = `${one}s`): string {
   return `${formatInteger(count)} ${count === 1 ? one : many}`;

@@ -17,6 +17,9 @@ export interface Paged<T, P = Page<T>> extends Resource<P> {
   readonly knowsPrevious: boolean;
 }
 
+/** The pace of a view that shows an end user's data and has no stream, so that erased data leaves the screen. */
+export const USER_DATA_POLL_MS = 5000;
+
 const NOTHING = new Store<Loaded<unknown>>(LOADING);
 
 /**

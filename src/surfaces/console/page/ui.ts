@@ -11,11 +11,13 @@ export { HoldButton } from './components/hold.tsx';
 export { Icon } from './components/icons.tsx';
 export { Badge, Facts, Notice, PageHeader, Panel, Split, type Stat, Stats, Tabs } from './components/layout.tsx';
 export { ExternalLink, Markdown } from './components/markdown.tsx';
-export { Empty, Failure, Load } from './components/states.tsx';
+export { Failure } from './components/failure.tsx';
+export { Empty, Load } from './components/states.tsx';
 export { type Column, Pager, Table } from './components/table.tsx';
 export { type Bar, type Lane, Timeline } from './components/timeline.tsx';
 export { Clipped, Code, Json, Time } from './components/values.tsx';
 export {
+  formatBytes,
   formatClockTime,
   type Content,
   formatDollars,
@@ -28,7 +30,7 @@ export {
 } from './format.ts';
 export { IS_REPORT } from './is-report.ts';
 export { useShortcut } from './keyboard.ts';
-export { type Paged, useAllPages, useData, useLive, usePaged } from './resources.ts';
+export { type Paged, USER_DATA_POLL_MS, useAllPages, useData, useLive, usePaged } from './resources.ts';
 export type { Page } from './sources.ts';
 export { link, linkHere, navigate, path, setQuery, useQuery, withQuery } from './router.ts';
 export { useMissingRoleReason, useSession } from './session.ts';

@@ -141,7 +141,7 @@ async function amend(
     fleet !== undefined && (await isClustered(request, fleet))
       ? await askNodes(request, fleet, { do: 'amend', ...amendment })
       : await inDirectory();
-  if (amended === null) throw notFound(`there is no memory ${id} here: it may have been erased`);
+  if (amended === null) throw notFound('there is no such memory here: it may have been erased');
   if ('refused' in amended) throw new ApiError(409, 'refused', amended.refused);
   return amended;
 }

@@ -3,7 +3,16 @@
  * entry that a search found. A caller with the operator role sees what `skein memory recall` sees. Anyone else sees only the
  * scope `universal`, because all other scopes count as private.
  */
-import { MemoryRefused, memoryTargets, searchedScopes, unsearchedScopeGaps, withMemory } from '../../../features/memory/index.ts';
+import {
+  MemoryRefused,
+  memoryTargets,
+  readMemoryVersion,
+  type StoredMemory,
+  searchedScopes,
+  unsearchedScopeGaps,
+  withMemory,
+} from '../../../features/memory/index.ts';
+import { StoreError } from '../../../core/ports/store.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { userScopes } from '../../../operations/index.ts';
 import { ApiError, notFound } from '../errors.ts';
@@ -12,6 +21,7 @@ import { mayReadScope } from '../person.ts';
 import { type Route, route } from '../route.ts';
 
 const Text = Type.Union([Type.String(), Type.Null()]);
+const Version = Type.Union([Type.String(), Type.Null()], { description: 'Changes with its content. Null if it cannot be read' });
 const Texts = Type.Array(Type.String());
 /**
  * An entry with its provenance. `from` is set if the author adopted the statement from another agent. `origin` says where the
@@ -50,7 +60,10 @@ export const MEMORY_ROUTES: readonly Route[] = [
     role: 'viewer',
     query: Type.Object(PAGE),
     response: Page(
-      Type.Object({ name: Text, ledger: Text, open: Type.Boolean(), encrypted: Type.Boolean() }, { title: 'Memory' }),
+      Type.Object(
+        { name: Text, ledger: Text, open: Type.Boolean(), encrypted: Type.Boolean(), version: Version },
+        { title: 'Memory' },
+      ),
     ),
     handle({ context, query }) {
       const all = memoryTargets(context.home).map(({ options, stored }) => ({
@@ -58,6 +71,7 @@ export const MEMORY_ROUTES: readonly Route[] = [
         ledger: stored?.ledger ?? null,
         open: stored?.pid != null,
         encrypted: stored?.isEncrypted === true,
+        version: stored && versionIfReadable(stored),
       }));
       return paginate(all, query, ({ name }) => [name ?? '']);
     },
@@ -126,3 +140,13 @@ export const MEMORY_ROUTES: readonly Route[] = [
     },
   }),
 ];
+
+/** One unreadable memory must not hide the others. A search of it reports the error. */
+function versionIfReadable(stored: StoredMemory): string | null {
+  try {
+    return readMemoryVersion(stored);
+  } catch (error) {
+    if (error instanceof StoreError) return null;
+    throw error;
+  }
+}

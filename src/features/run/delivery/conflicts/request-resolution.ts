@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { work } from '../../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../../core/kernel/index.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
+import { nextStep } from '../../../../platform/next-step.ts';
 import type { Outcome } from '../../../../platform/types.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
@@ -141,14 +142,16 @@ function unfinishedTaskError(record: work.RunRecord, { spec, state, detail }: wo
   const { run } = record.spec;
   const name = `task ${spec.id}`;
   const task = `${run} ${shellWord(spec.id)}`;
+  const reply = { next: `skein reply ${task} -m TEXT`, step: { action: 'reply', run, task: spec.id } } as const;
   if (state === 'held') {
-    return new ProblemError({ kind: 'refused', what: `${name} needs review: ${detail}`, next: `skein review ${task}` });
+    const step = { action: 'review', run, task: spec.id } as const;
+    return new ProblemError({ kind: 'refused', what: `${name} needs review: ${detail}`, next: `skein review ${task}`, step });
   }
   if (state === 'needs-input') {
-    return new ProblemError({ kind: 'refused', what: `${name} needs input: ${detail}`, next: `skein reply ${task} -m TEXT` });
+    return new ProblemError({ kind: 'refused', what: `${name} needs input: ${detail}`, ...reply });
   }
   if (isOver(state)) {
-    return new ProblemError({ kind: 'refused', what: `${name} is not done: ${detail}`, next: `skein reply ${task} -m TEXT` });
+    return new ProblemError({ kind: 'refused', what: `${name} is not done: ${detail}`, ...reply });
   }
   if (reason === 'budget') {
     const { names, flags } = reachedCostLimits(record.spec, record.spent);
@@ -156,12 +159,13 @@ function unfinishedTaskError(record: work.RunRecord, { spec, state, detail }: wo
       kind: 'policy',
       what: `${name} was stopped by ${names}: ${why}`,
       next: `skein resume ${run} ${flags} --yes`,
+      step: { action: 'resume-run', run },
     });
   }
   const isLimit = reason === 'time' || reason === 'limit' || reason === 'quota';
   return new ProblemError({
     kind: isLimit ? 'policy' : 'refused',
     what: `${name} has not finished${why === '' ? '' : `: ${why}`}`,
-    next: `skein resume ${run}`,
+    ...nextStep('resume-run', run),
   });
 }

@@ -37,7 +37,7 @@ export async function resumeCommand(flags: Parsed, surface: Surface): Promise<Ex
     const halts = await runs.halts();
     const rows = halts.ok ? halts.value : [];
     const next = rows.map(liftCommand).find((command) => command !== '') ?? run.problem.next;
-    throw new ProblemError({ ...run.problem, details: rows.map(formatHalt), next });
+    throw new ProblemError({ kind: run.problem.kind, what: run.problem.what, details: rows.map(formatHalt), next });
   }
   if (flags.all('limit').length > 0) {
     const read = await runs.read(run.value);

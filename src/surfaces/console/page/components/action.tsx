@@ -6,7 +6,7 @@ import { IS_REPORT } from '../is-report.ts';
 import { type Role, useMissingRoleReason } from '../session.ts';
 import { refreshAll } from '../sources.ts';
 import { Dialog, overlay, toast } from './dialog.tsx';
-import { Failure } from './states.tsx';
+import { describeProblem, Failure } from './failure.tsx';
 
 export interface Confirmation {
   readonly title: string;
@@ -80,7 +80,7 @@ export function useAction(): ActionState {
     const problem = await work().then(() => null, toProblem);
     live.isPending = false;
     if (live.isShown) setState({ isPending: false, problem });
-    else if (problem !== null) toast(problem.detail, 'bad');
+    else if (problem !== null) toast(describeProblem(problem)[0], 'bad');
     refreshAll();
   };
   return { ...state, start };

@@ -1,8 +1,7 @@
 /** The loading, empty, error and disconnected states of a resource. */
-import { withDisplayNames } from '../../../../core/structures/plain-names.ts';
-import type { Problem } from '../api.ts';
 import type { Content, View } from '../format.ts';
 import type { Resource } from '../resources.ts';
+import { Failure } from './failure.tsx';
 
 export interface LoadProps<T> {
   readonly of: Resource<T>;
@@ -47,31 +46,6 @@ export function Empty(props: { readonly title: string; readonly command?: string
       <b>{props.title}</b>
       {props.children !== undefined && <p>{props.children}</p>}
       {props.command !== undefined && <code>{props.command}</code>}
-    </div>
-  );
-}
-
-export function Failure({ problem, children }: { readonly problem: Problem; readonly children?: Content }): View {
-  const { detail, details = [] } = problem;
-  const next = withDisplayNames(problem.next ?? '');
-  return (
-    <div class="notice failure tone-bad" role="alert">
-      <b>{withDisplayNames(detail)}</b>
-      {details.map((line) => (
-        <span>{withDisplayNames(line)}</span>
-      ))}
-      {next !== '' && (
-        <span>
-          {next.startsWith('skein ') ? (
-            <>
-              Next: <code>{next}</code>
-            </>
-          ) : (
-            next
-          )}
-        </span>
-      )}{' '}
-      {children}
     </div>
   );
 }

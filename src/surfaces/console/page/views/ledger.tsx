@@ -26,6 +26,7 @@ import {
   Table,
   Time,
   useAction,
+  USER_DATA_POLL_MS,
   useData,
   usePaged,
   useState,
@@ -132,7 +133,7 @@ function renderVerification({ result: verdict, startedAt, ledgers, findings, unc
 }
 
 function Entries({ params: { ledger }, query: { q, kind, correlation } }: ViewProps<'ledger'>): View {
-  const paged = usePaged(endpoint('/ledgers/{ledger}/entries', { ledger, q, kind, correlation }));
+  const paged = usePaged(endpoint('/ledgers/{ledger}/entries', { ledger, q, kind, correlation }), { pace: USER_DATA_POLL_MS });
   const columns: readonly Column<Entry>[] = [
     { title: 'Entry', kind: 'number', cell: ({ index }: Entry) => String(index) },
     { title: 'Kind', kind: 'optional', cell: (entry: Entry) => entry.kind },
@@ -141,11 +142,7 @@ function Entries({ params: { ledger }, query: { q, kind, correlation } }: ViewPr
   ];
   return (
     <>
-      <PageHeader title={escapeInvisible(displayName(ledger))} trail={[LEDGER_BREADCRUMB]}>
-        <button type="button" class="button" onClick={paged.reload}>
-          Refresh
-        </button>
-      </PageHeader>
+      <PageHeader title={escapeInvisible(displayName(ledger))} trail={[LEDGER_BREADCRUMB]} />
       <div class="row">
         <Search label="Search entries" />
         <Search label="Message or correlation id" param="correlation" />
@@ -164,7 +161,7 @@ function Entries({ params: { ledger }, query: { q, kind, correlation } }: ViewPr
 
 /** Shows one entry. Its `cause` is a correlation id, which links to the related entries. */
 function OneEntry({ params: { ledger, index } }: ViewProps<'ledger' | 'index'>): View {
-  const entry = useData(endpoint('/ledgers/{ledger}/entries/{index}', { ledger, index }));
+  const entry = useData(endpoint('/ledgers/{ledger}/entries/{index}', { ledger, index }), USER_DATA_POLL_MS);
   const list = path`/ledger/${ledger}`;
   const show = ({ kind, at, cause, summary, body, proof }: Schema<'GetLedgerEntryResponse'>): View => {
     const related = cause !== null && (

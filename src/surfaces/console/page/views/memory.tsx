@@ -25,7 +25,6 @@ import {
   Split,
   Table,
   Time,
-  useAllPages,
   useData,
   useEffect,
   useRef,
@@ -34,6 +33,7 @@ import {
   escapeInvisible,
 } from '../ui.ts';
 import { MemoryActions } from './memory-actions.tsx';
+import { useMemories, useReloadOnChange } from './memory-version.ts';
 import { userLink } from './search/search-results.tsx';
 import './memory.css';
 
@@ -51,7 +51,7 @@ type SearchResponse = Schema<'SearchMemoryResponse'>;
 export const MEMORY: Area = { views: { '/memory': Memories } };
 
 function Memories({ query }: ViewProps): View {
-  const memories = useAllPages(endpoint('/memories', { limit: 500 }));
+  const memories = useMemories();
   const empty = (
     <Empty title="No memories" command="skein memory learn 'TEXT'">
       Agents add them with ctx.learn. The memory of a cluster is in the state directory of each node.
@@ -74,6 +74,7 @@ function Results({ memories, query }: { readonly memories: readonly Memory[]; re
   const exceptScope = name === null ? RUN_NOTES_SCOPE : undefined;
   const { q, scope, user } = query;
   const found = useData(endpoint('/memories/search', { memory: name, q, scope, user, exceptScope, limit: LIMIT }));
+  useReloadOnChange(memory?.version, found.reload);
   // Unless the URL says what to show, move on to the first memory in which something was learned.
   const isOpening = useRef(Object.keys(query).length === 0);
   useEffect(() => {

@@ -6,18 +6,23 @@ import { Type } from '../../../../core/protocol/index.ts';
 import {
   groupLetters,
   type LetterGroup,
+  type LetterStore,
   parseFilter,
   planLetters,
   type SelectedLetter,
+  type SettledLetters,
   settleLetters,
   visitLetters,
 } from '../../../../operations/index.ts';
 import { Page, PAGE, PageCollector, paginate } from '../../pagination.ts';
 import { type Route, route } from '../../route.ts';
 import { LetterScans } from './dead-letter-scans.ts';
-import { DEAD_LETTERS, DroppedInvalid, readDroppedInvalid, readStores } from './dead-letters.ts';
+import { DEAD_LETTERS, DroppedInvalid, readDroppedInvalid, readStores, summarizeEntries } from './dead-letters.ts';
 import { Unreadable } from '../inbox/inbox-sources.ts';
 import { FILTER, LetterAddress, MessageRow } from '../messages/message-search-schemas.ts';
+
+const LETTERS_PER_READ = 1000;
+const FUTILE_RETRY = 'it would fail again unless finished steps are repeated, so it must be retried on its own';
 
 const Text = Type.String();
 const Count = Type.Integer();
@@ -160,7 +165,24 @@ function settleRoute(action: 'retry' | 'drop', summary: string): Route {
     handle: ({ context, person, body }) =>
       DEAD_LETTERS.change(context, async () => {
         const { items: stores, unreadable } = await readStores(context, null);
-        return settleLetters({ stores, unreadable }, body.letters, action, { person: person.name });
+        const result = await settleLetters({ stores, unreadable }, body.letters, action, { person: person.name });
+        return action === 'drop' ? result : { ...result, failed: await explainFutileRetries(stores, result.failed) };
       }),
   });
+}
+
+/** The host's refusal of a letter with `needsFrom` names a terminal command. A client retries such a letter by its own route. */
+async function explainFutileRetries(
+  stores: readonly LetterStore[],
+  failed: SettledLetters['failed'],
+): Promise<SettledLetters['failed']> {
+  const explained: SettledLetters['failed'][number][] = [];
+  for (let at = 0; at < failed.length; at += LETTERS_PER_READ) {
+    const letters = failed.slice(at, at + LETTERS_PER_READ);
+    const summaries = await summarizeEntries(stores, letters);
+    explained.push(
+      ...letters.map((letter, i) => (summaries[i]?.needsFrom === undefined ? letter : { ...letter, error: FUTILE_RETRY })),
+    );
+  }
+  return explained;
 }

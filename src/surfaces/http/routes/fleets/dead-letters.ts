@@ -225,7 +225,7 @@ export async function readEntries(
 /** Reads the letters of one page. The result has undefined for a letter that is gone, or whose store is not among `stores`. */
 export async function summarizeEntries(
   stores: readonly LetterStore[],
-  entries: readonly LetterEntry[],
+  entries: readonly Pick<LetterEntry, 'host' | 'key'>[],
 ): Promise<(LetterSummary | undefined)[]> {
   const summaries = new Map<string, LetterSummary>();
   const read = async (store: LetterStore): Promise<void> => {
@@ -243,7 +243,7 @@ async function findLetter(context: ApiContext, host: string, key: string): Promi
   const [store] = reading.items;
   const [letter] = store === undefined ? [] : await getLetters(store, [key]);
   if (letter !== undefined) return { store: store!, letter };
-  throw reading.missing(404, 'not-found', `${host} has no dead letter ${key}: it may already have been retried or dropped`);
+  throw reading.missing(404, 'not-found', 'there is no such dead letter: it may already have been retried or dropped');
 }
 
 /** Reads the dead letters of the host `only`, or of all hosts if it is null. A `LetterStore` has those of one host. */

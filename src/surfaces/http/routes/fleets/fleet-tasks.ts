@@ -158,7 +158,9 @@ export const FLEET_TASK_ROUTES: readonly Route[] = [
     async handle({ context, person, params, body: { change }, signal }) {
       const found = await findFleetTask(context, params);
       if (found.stored.verdict?.heldChange !== change) {
-        throw new ApiError(409, 'changed', `task ${params.task} does not hold the change ${change.slice(0, 12)}`);
+        throw new ApiError(409, 'changed', `task ${params.task} no longer holds the change that was reviewed`, {
+          step: { action: 'try-again' },
+        });
       }
       const message = buildContinuationMessage(found, { approve: { change, by: person.name } });
       return { id: (await sendMessage(await context.fleet(params.fleet), { ...message, person: person.name }, signal)).id };

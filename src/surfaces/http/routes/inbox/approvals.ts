@@ -118,7 +118,10 @@ export const APPROVAL_ROUTES: readonly Route[] = [
     body: Type.Object({ hash, comment }, { additionalProperties: false }),
     response: Decided,
     handle({ context, person, params: { approval }, body }) {
-      if (body.comment.trim() === '') throw new ApiError(422, 'invalid-request', 'a rejection needs a reason in "comment"');
+      if (body.comment.trim() === '')
+        throw new ApiError(422, 'invalid-request', 'a rejection needs a reason in "comment"', {
+          fields: [{ path: '/comment', problem: 'must give the reason for the rejection' }],
+        });
       return decide(context, approval, 'reject', body, person.name);
     },
   }),
@@ -141,7 +144,7 @@ async function findWaiting(context: ApiContext, idParam: string, status: 404 | 4
   const reading = await readWaiting(context, id);
   const found = reading.items.find(({ record }) => record.id === id);
   if (found !== undefined) return found;
-  throw reading.missing(status, 'not-waiting', `${id} is not waiting: it was already decided, or there is no such request`);
+  throw reading.missing(status, 'not-waiting', 'the request is not waiting: it was already decided, or there is no such request');
 }
 
 /**
@@ -174,7 +177,9 @@ function decide(
   return APPROVALS.change(context, async () => {
     const { record, stored } = await findWaiting(context, idParam, 409);
     if (record.hash !== (body.hash ?? record.hash)) {
-      throw new ApiError(409, 'changed', `the message of ${record.id} does not have the given hash`);
+      throw new ApiError(409, 'changed', 'nothing was decided: the request has changed since it was shown', {
+        step: { action: 'try-again' },
+      });
     }
     const one = filterApprovals(stored, (id) => id === record.id);
     const { id, by, applied } = (

@@ -97,7 +97,7 @@ export const CONFLICT_ROUTES: readonly Route[] = [
       if (stored === undefined) throw notFound(`there is no memory ${params.memory} in ${context.home}`);
       const resolve = async (opened: MemoryAccess): Promise<void> => {
         if (!(await opened.conflicts()).some(({ id }) => id === params.conflict)) {
-          throw notFound(`there is no open conflict ${params.conflict}: it may already have been resolved`);
+          throw notFound('there is no such open conflict: it may already have been resolved');
         }
         await opened.resolve(params.conflict, body, person.name);
       };

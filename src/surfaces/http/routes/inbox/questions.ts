@@ -108,24 +108,24 @@ function answerRoute(role: MemberQuestion['role']): Route {
       const reply = decline === undefined ? { by, value: copyJson(value, 'the answer') } : { by, declined: decline };
       const request = { op: 'answer', member, id, type, reply, token: randomUUID() } as const;
       const isTaken = await QUESTIONS.change(context, async () => askFleet(await context.fleet(fleet), request, signal));
-      if (!isTaken) throw notOpenError(id, 409);
+      if (!isTaken) throw notOpenError(409);
       return { id, by, declined: decline !== undefined };
     },
   });
 }
 
 async function findQuestion(context: ApiContext, address: Static<typeof params>, status: 404 | 409): Promise<MemberQuestion> {
-  const { fleet, id } = address;
+  const { fleet } = address;
   const stored = await (await context.deployments.forFleet(fleet)).fleet(fleet);
   const [found] = stored === null ? [] : await readQuestions(stored.source, stored.outline, address);
   if (found !== undefined) return toQuestion(fleet, found);
   const unread = stored?.source.unread ?? [];
-  if (unread.length === 0) throw notOpenError(id, status);
+  if (unread.length === 0) throw notOpenError(status);
   throw new ApiError(503, 'unreadable', 'the question was not found, but not every region could be read', { details: unread });
 }
 
-function notOpenError(id: string, status: number): ApiError {
-  return new ApiError(status, 'not-waiting', `the question ${id} is not open: it was answered or withdrawn, or never asked`);
+function notOpenError(status: number): ApiError {
+  return new ApiError(status, 'not-waiting', 'the question is not open: it was answered or withdrawn, or never asked');
 }
 
 function toQuestion(fleet: string, { askedAt, until, people, ...question }: OpenQuestion): MemberQuestion {

@@ -184,7 +184,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
       // from it.
       const token = key === undefined ? randomUUID() : sha256Hex(JSON.stringify([key, target.name, data]));
       if (!(await askFleet(fleet, { op: 'signal', id: own, name: target.name, data, token, ...by }, signal))) {
-        throw notOpenError(name, target.id);
+        throw notOpenError(name);
       }
       // `kept` names the signals that were sent but that no handler has received yet.
       const sent = { name: target.name, data };
@@ -205,7 +205,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
       const fleet = await context.fleet(params.fleet);
       const own = await addressedId(fleet, params.id, requestUser(query), signal);
       const wasOpen = await askFleet(fleet, { op: 'cancel', id: own, person: person.name }, signal);
-      if (!wasOpen) throw notOpenError(params.fleet, params.id);
+      if (!wasOpen) throw notOpenError(params.fleet);
       return { id: params.id };
     },
   }),
@@ -239,10 +239,10 @@ async function addressedId(
   signal: AbortSignal,
 ): Promise<string> {
   const own = user === undefined ? given : await findOwnMessage(fleetMessageMethods(fleet, signal), given, user);
-  if (own === null) throw notOpenError(fleet.fleet.name, given);
+  if (own === null) throw notOpenError(fleet.fleet.name);
   return own;
 }
 
-function notOpenError(fleet: string, message: string): ApiError {
-  return new ApiError(409, 'not-open', `the fleet ${fleet} has no open message ${message}: it has ended, or the id is wrong`);
+function notOpenError(fleet: string): ApiError {
+  return new ApiError(409, 'not-open', `the fleet ${fleet} has no such open message: it has ended, or the id is wrong`);
 }

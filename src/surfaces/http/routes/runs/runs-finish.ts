@@ -23,7 +23,9 @@ export const FINISH_ROUTES: readonly Route[] = [
       await findTask(context, params);
       const published = await context.command<TaskPullRequest>(person, ['pr', '--', params.run, params.task]);
       if (published.published) return { url: published.url };
-      throw new ApiError(409, 'refused', `no pull request was opened: ${published.why}`, { details: published.commands });
+      const { why, problem, commands } = published;
+      const details = commands.length === 0 ? [] : ['To open it yourself, run this in the repository:', ...commands];
+      throw new ApiError(409, 'refused', `no pull request was opened: ${why}`, problem ?? { details });
     },
   }),
   route({

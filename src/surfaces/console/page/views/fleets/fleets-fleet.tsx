@@ -2,6 +2,7 @@
 import { estimateSuffix } from '../../../../../core/kernel/cost-estimate.ts';
 import {
   type Column,
+  formatBytes,
   formatDollars,
   formatDuration,
   link,
@@ -118,11 +119,6 @@ function budgetStats(budget: Fleet['budget']): Stat[] {
     return [{ label, value: format(used[unit]), note: `of ${format(maximum)}${per}`, share, ...(share >= 1 && { tone: 'bad' }) }];
   };
   return [...stat(`Budget${estimateSuffix(budget)}`, 'usd', formatDollars), ...stat('Token budget', 'tokens', formatInteger)];
-}
-
-function formatBytes(bytes: number): string {
-  const power = Math.min(4, Math.floor(Math.log10(Math.max(1, bytes)) / 3));
-  return `${Number((bytes / 1000 ** power).toPrecision(3))} ${['B', 'kB', 'MB', 'GB', 'TB'][power]}`;
 }
 
 function renderConnectors({ connectors }: Fleet): View {

@@ -8,6 +8,7 @@ import {
   Markdown,
   plural,
   type Schema,
+  USER_DATA_POLL_MS,
   useData,
   useRef,
   type View,
@@ -27,7 +28,7 @@ export function Conversation({
   const route = isRunning
     ? endpoint('/fleets/{fleet}/messages/{id}/conversation', call)
     : endpoint('/fleets/{fleet}/messages/{id}/prompt', call);
-  const resource = useData(route, isRunning ? 'live' : 'once');
+  const resource = useData(route, isRunning ? 'live' : USER_DATA_POLL_MS);
   // When the call ends, the conversation is loaded again. Keep showing the streamed text until that final version has arrived.
   const lastLoaded = useRef(resource);
   if (resource.state !== 'loading') lastLoaded.current = resource;

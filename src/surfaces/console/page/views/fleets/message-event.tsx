@@ -24,7 +24,7 @@ import {
   useState,
   type View,
   escapeInvisible,
-  formatInteger,
+  formatBytes,
 } from '../../ui.ts';
 import { badge, duration } from './fleets-parts.tsx';
 import { Conversation } from './message-conversation.tsx';
@@ -131,17 +131,18 @@ function Value({
   field = 'value',
 }: EventProps & { readonly label: string; readonly field?: 'value' | 'input' }): View | null {
   const [isLoadRequested, setLoadRequested] = useState(false);
+  const value = event[field];
+  // The timeline is live, and no longer calls a value large once it is erased.
+  const isLoaded = isLoadRequested && value?.state === 'large';
   const loaded = useData(
-    isLoadRequested
-      ? endpoint('/fleets/{fleet}/messages/{id}/value', { fleet, id: event.message, event: event.id, field })
-      : null,
+    isLoaded ? endpoint('/fleets/{fleet}/messages/{id}/value', { fleet, id: event.message, event: event.id, field }) : null,
   );
   const renderValue = (one: Schema<'TimelineValue'>): View => {
     if (one.state === 'missing') return <Notice tone="review">The value is not available: {one.reason}.</Notice>;
     if (one.state === 'large') {
       return (
         <button type="button" class="button" onClick={() => setLoadRequested(true)}>
-          Load {formatInteger(one.bytes)} bytes
+          Load {formatBytes(one.bytes)}
         </button>
       );
     }
@@ -160,11 +161,10 @@ function Value({
       </>
     );
   };
-  const value = event[field];
   return value == null ? null : (
     <div class="message-value">
       <h3>{label}</h3>
-      {isLoadRequested ? <Load of={loaded}>{renderValue}</Load> : renderValue(value)}
+      {isLoaded ? <Load of={loaded}>{renderValue}</Load> : renderValue(value)}
     </div>
   );
 }

@@ -2,7 +2,7 @@
  * The buttons that retry a dead letter, and the stack trace of its error. If a retry would repeat finished steps, the user must
  * confirm it first.
  */
-import { Action, call, Code, type Endpoint, Load, type Schema, useData, type View } from '../../ui.ts';
+import { Action, call, Code, type Endpoint, Load, type Schema, useData, type View, withQuery } from '../../ui.ts';
 
 export interface Thrown {
   readonly name: string;
@@ -27,7 +27,8 @@ interface RetryProps {
 
 export function retryAction({ address, repeats, done, kind, disabled }: RetryProps): View {
   const confirm = repeats ? { title: 'Start this message again?', body: <RetryPlan address={address} /> } : undefined;
-  const run = (): Promise<Retried> => retry(`${address}/retry`);
+  const run = (_: string, { from }: Readonly<Record<string, string>>): Promise<Retried> =>
+    retry(withQuery(`${address}/retry`, { from }));
   return (
     <Action
       label={repeats ? 'Retry…' : 'Retry'}
@@ -43,7 +44,7 @@ export function retryAction({ address, repeats, done, kind, disabled }: RetryPro
 
 /** The button that starts the message again from the beginning, and so repeats all its steps. */
 export function restartAction({ address, done, disabled }: Omit<RetryProps, 'repeats'>): View {
-  const confirm = { title: 'Start this message again?', body: <RetryPlan address={`${address}?restart=true`} /> };
+  const confirm = { title: 'Start this message again?', body: <RetryPlan address={address} isRestart /> };
   const run = (): Promise<Retried> => retry(`${address}/retry?restart=true`);
   return <Action label="Start again…" role="operator" disabled={disabled} confirm={confirm} run={run} done={done} />;
 }
@@ -62,8 +63,25 @@ function retry(path: string): Promise<Retried> {
   return call(`/api/v1${path}`, { method: 'POST', body: {} });
 }
 
+interface RetryPlanProps {
+  readonly address: string;
+  /** The first step to repeat. */
+  readonly from?: string;
+  readonly isRestart?: true;
+}
+
 /** The server's description of what a retry would keep and what it would run again. */
-function RetryPlan({ address }: { readonly address: string }): View {
-  const letter = useData(address as Endpoint<Schema<'GetDeadLetterResponse'>>);
-  return <Load of={letter}>{(found) => <p>{found.retry?.summary ?? 'It is delivered again.'}</p>}</Load>;
+function RetryPlan({ address, from, isRestart }: RetryPlanProps): View {
+  const letter = useData(withQuery(address, { from, restart: isRestart }) as Endpoint<Schema<'GetDeadLetterResponse'>>);
+  const describe = ({ needsFrom, retry: plan }: Schema<'GetDeadLetterResponse'>): View =>
+    // A plain retry would only replay the stored failure, so the failed step and those after it run again.
+    needsFrom !== undefined && from === undefined && isRestart !== true ? (
+      <RetryPlan address={address} from={needsFrom} />
+    ) : (
+      <>
+        <p>{plan?.summary ?? 'It is delivered again.'}</p>
+        {from !== undefined && <input type="hidden" name="from" value={from} />}
+      </>
+    );
+  return <Load of={letter}>{describe}</Load>;
 }

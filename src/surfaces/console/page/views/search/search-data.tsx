@@ -1,5 +1,5 @@
 /** Searches the data of messages, which the index of the main search does not have. */
-import { Empty, endpoint, linkHere, type Paged, usePaged, useQuery, type View } from '../../ui.ts';
+import { Empty, endpoint, linkHere, type Paged, USER_DATA_POLL_MS, usePaged, useQuery, type View } from '../../ui.ts';
 import { notices } from '../fleets/fleets-parts.tsx';
 import type { MessageFilter } from './search-filters.tsx';
 import { MessageTable } from './search-results.tsx';
@@ -14,7 +14,10 @@ interface Props {
 export function DataSearch({ filter: { q: text = '', ...filter }, fleet, indexed }: Props): View | null {
   const { in: place } = useQuery();
   const isWanted = text !== '' && (place === 'data' || indexed.data?.items.length === 0);
-  const found = usePaged(isWanted ? endpoint('/message-data', { ...filter, fleet, text }) : null, { param: 'older' });
+  const found = usePaged(isWanted ? endpoint('/message-data', { ...filter, fleet, text }) : null, {
+    param: 'older',
+    pace: USER_DATA_POLL_MS,
+  });
   if (text === '' || indexed.data === undefined) return null;
   if (!isWanted) {
     return (

@@ -11,6 +11,8 @@ import {
   Search,
   Table,
   Time,
+  USER_DATA_POLL_MS,
+  useLive,
   useMissingRoleReason,
   usePaged,
   useQuery,
@@ -20,6 +22,7 @@ import {
 import { notices } from '../fleets/fleets-parts.tsx';
 import { InboxCard } from '../inbox/inbox-items.tsx';
 import { MemoryActions } from '../memory-actions.tsx';
+import { useMemories, useReloadOnChange } from '../memory-version.ts';
 import type { UserProps } from './user-conversations.tsx';
 
 type Memory = Schema<'UserMemory'>;
@@ -27,7 +30,12 @@ type Memory = Schema<'UserMemory'>;
 export function UserMemories({ fleet, user }: UserProps): View {
   const refusal = useMissingRoleReason('operator');
   const q = useQuery()['about'];
-  const memories = usePaged(refusal === '' ? endpoint('/fleets/{fleet}/users/memories', { fleet, user, q }) : null);
+  // A cluster's memories are on its nodes, so they have no version here.
+  const isCluster = useLive(endpoint('/fleets/{fleet}', { fleet })).data?.kind === 'cluster';
+  const memories = usePaged(refusal === '' ? endpoint('/fleets/{fleet}/users/memories', { fleet, user, q }) : null, {
+    pace: isCluster ? USER_DATA_POLL_MS : 'once',
+  });
+  useReloadOnChange(useMemories().data?.items.find(({ name }) => name === `fleet-${fleet}`)?.version, memories.reload);
   if (refusal !== '') return <Empty title="A user's memories are private">{refusal}</Empty>;
   const describe = ({ text, common, current }: Memory): View => (
     <span class="chat-text">
