@@ -26,7 +26,7 @@ export { acceptCapability, type CapabilityFile, grantCapability } from './policy
 export { type PolicyCase, readCases } from './policy/cases.ts';
 export { locateHome, findProjectRoot } from './home-location.ts';
 export type { HaltRow, DrillReport, HaltReport, HaltRequest, OperatorsReport, ResumeReport, HaltAnswer } from './halt/types.ts';
-export { NEXT_ACTIONS, nextStep } from './next-step.ts';
+export { NEXT_ACTIONS, type NextStep, nextStep } from './next-step.ts';
 export type {
   NextStep,
   Outcome,

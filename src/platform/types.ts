@@ -1,6 +1,6 @@
 /** Types that several features share: outcomes, limits and explanations. */
 import type { work } from '../core/contracts/index.ts';
-import type { NEXT_ACTIONS } from './next-step.ts';
+import type { NextStep } from './next-step.ts';
 
 /** Why an operation failed, in a form that can be shown to a user. */
 export interface Problem {
@@ -14,13 +14,6 @@ export interface Problem {
   readonly next: string;
   /** The same as `next`, for a surface without a terminal. Absent if `next` suits every surface, or needs a terminal. */
   readonly step?: NextStep;
-}
-
-/** What to do about a {@link Problem}, and the run and task that it concerns. */
-export interface NextStep {
-  readonly action: (typeof NEXT_ACTIONS)[number];
-  readonly run?: string;
-  readonly task?: string;
 }
 
 /** The result of an operation that can fail for an expected reason: a value or a {@link Problem}. */

@@ -135,6 +135,7 @@ export {
   type PermissionLease,
 } from './halts/lease-keeper.ts';
 export { ContractRegistry } from './schemas/contract-registry.ts';
+export { toFieldErrors } from './schemas/field-errors.ts';
 export { projectMessage } from './schemas/contract-projection.ts';
 export {
   type CompatibilityAnswer,

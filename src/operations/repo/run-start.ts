@@ -14,6 +14,7 @@ import { dismissedField, dismissedTasks } from '../../features/run/delivery/dism
 import type { LiveOptions } from '../../features/run/live-run.ts';
 import type { Machines } from '../../features/run/agents/remote/remote-workers.ts';
 import { spentBy } from '../../features/run/plan/daily-budget.ts';
+import { nextStep } from '../../platform/next-step.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { ReplySite } from '../../features/run/delivery/reply-to-task.ts';
 import type { Resolver } from '../../features/run/delivery/conflicts/request-resolution.ts';
@@ -330,7 +331,7 @@ async function openRun(site: Site, options: LiveOptions): Promise<Outcome<LiveRu
   } catch (error) {
     await options.machines?.close();
     if (error instanceof RunIsLive || (error instanceof StoreError && error.code === 'busy')) {
-      return refuse({ kind: 'refused', what: error.message, next: `skein status ${options.run}` });
+      return refuse({ kind: 'refused', what: error.message, ...nextStep('show-run', options.run) });
     }
     if (error instanceof CannotStart && error.problem !== null) return { ok: false, problem: error.problem };
     if (error instanceof CannotStart) {
@@ -339,6 +340,7 @@ async function openRun(site: Site, options: LiveOptions): Promise<Outcome<LiveRu
         what: error.message,
 
         next: `fix the cause, then repeat skein ${options.beginning.kind === 'start' ? 'run' : 'resume'}`,
+        step: { action: 'try-again' },
       });
     }
     if (error instanceof StoreError) {

@@ -13,6 +13,7 @@ export {
   type RehearsalDocument,
 } from './schema.ts';
 export { evidenceDocument } from './evidence-schema.ts';
+export { NextStep } from './next-step-schema.ts';
 export {
   type Surface,
   type Terminal,

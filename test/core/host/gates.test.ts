@@ -136,7 +136,7 @@ describe('a message whose contract requires a policy check', () => {
 });
 
 describe('a retried dead letter', () => {
-  it('stays a dead letter, with a longer history, while the policy gate denies it', () => {
+  it('stays an unchanged dead letter while the policy gate denies it', () => {
     const world = new SmallWorld();
     const gate = new ScriptedGate();
     const verified: boolean[] = [];
@@ -164,9 +164,7 @@ describe('a retried dead letter', () => {
     gate.verdict = () => 'deny';
     retry(world, b, letter!.key);
     world.pass(20);
-    expect(b.letters()).toMatchObject([
-      { reason: 'denied', triesTotal: 2, history: [{ reason: 'corrupt' }, { reason: 'denied' }] },
-    ]);
+    expect(b.letters()).toEqual([letter]);
     expect(gate.asked.at(-1)).toMatchObject({ retried: true, name: Risky.type, principal: 'agent:test/a' });
     gate.policy = 'p2'; // its approval was given under another policy
     gate.verdict = () => 'allow';

@@ -13,7 +13,10 @@ const Order = defineContract('order', Type.Object({ user: Type.String(), text: T
 async function open(options = {}) {
   const world = { isDown: true };
   const pack = agent('pack', { inputs: [Order] }, async ({ text }, ctx) => {
-    if (text.startsWith('likes')) return void (await ctx.learn(text));
+    if (text.startsWith('likes')) {
+      ctx.learn(text);
+      return;
+    }
     try {
       await ctx.step('book', () => {
         if (world.isDown) throw new NonRetryableError('the courier is down');

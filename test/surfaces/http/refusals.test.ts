@@ -43,5 +43,5 @@ it.each([
   for (const does of orders) await order(app, 'cart', does, { email: 'ada' });
 
   const conversations = async () => (await api.get('/fleets/shop/conversations?user=ada')).body.items;
-  await expect.poll(conversations, PATIENT).toMatchObject([{ turns: 2, title: expect.stringContaining(`"${title}"`), state }]);
+  await expect.poll(conversations, PATIENT).toMatchObject([{ turns: 2, title: `does ${title}`, state }]);
 });

@@ -75,8 +75,9 @@ export function toFieldErrors(errors: readonly SchemaError[]): FieldError[] {
 
 function describe({ keyword, instancePath, params, message }: SchemaError): FieldError[] {
   const { requiredProperties = [], additionalProperties = [] } = params as Params;
-  if (keyword === 'required')
+  if (keyword === 'required') {
     return requiredProperties.map((name) => ({ path: `${instancePath}/${name}`, problem: 'is missing' }));
+  }
   if (keyword === 'additionalProperties') {
     return additionalProperties.map((name) => ({ path: `${instancePath}/${name}`, problem: 'is not a known field' }));
   }

@@ -14,6 +14,7 @@ import { editsOfAttempt } from './other-attempt.ts';
 import { resolvePersonName, sendSigned, wellFormed } from './signed-commands.ts';
 import { type CheckoutSite, collectEdits, openCheckout } from './task-checkout.ts';
 import type { LiveRun, Replied, ReplyOptions, RunView, TaskCheckout } from '../types.ts';
+import { nextStep } from '../../../platform/next-step.ts';
 import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import type { ReviewSite } from './review-run.ts';
@@ -90,12 +91,13 @@ export function replyToTask(
           kind: 'usage',
           what: `there is no message, and task ${task} has no new edits to hand in`,
           next: `skein reply ${run} ${task} -m TEXT`,
+          step: { action: 'correct-input' },
         });
       }
 
       const reply = { run, task, id, by, text, ...images.field, ...(edits === null ? {} : { edit: edits.edit }) };
       const why = replyRejectionReason(view.run, view.tasks.length, current, reply);
-      if (why !== null) throw new ProblemError({ kind: 'refused', what: why, next: `skein status ${run}` });
+      if (why !== null) throw new ProblemError({ kind: 'refused', what: why, ...nextStep('show-run', run) });
       await refuseObsoletePick(site, view, current);
 
       await storeImages(site.places, run, images.contents);
@@ -103,7 +105,7 @@ export function replyToTask(
       resumed ??= opened;
     }
 
-    throw new ProblemError({ kind: 'refused', what: `run ${run} did not take the reply`, next: `skein status ${run}` });
+    throw new ProblemError({ kind: 'refused', what: `run ${run} did not take the reply`, ...nextStep('show-run', run) });
   });
 }
 
@@ -123,6 +125,7 @@ async function refuseObsoletePick(
     kind: 'refused',
     what: `task ${follows} has landed without the resolution that would receive this reply`,
     next: 'give it as a new task: skein run -m TEXT',
+    step: { action: 'start-run' },
   });
 }
 
@@ -162,7 +165,7 @@ async function send({ places }: ReplySite, reply: work.Reply): Promise<void> {
     answer.kind === 'no-answer' ? answer.detail : answer.kind === 'answer' && !answer.answer.ok ? answer.answer.detail : null;
   // A run that has just ended rejects the reply, and is resumed on the next try.
   if (detail !== null && !detail.endsWith('is closed')) {
-    throw new ProblemError({ kind: 'refused', what: detail, next: `skein status ${reply.run}` });
+    throw new ProblemError({ kind: 'refused', what: detail, ...nextStep('show-run', reply.run) });
   }
   await sleep(answer.kind === 'answer' ? 20 : RETRY_MS);
 }
@@ -174,7 +177,7 @@ export function findTask({ run, tasks }: RunView, id: string): work.TaskRecord {
   throw new ProblemError({
     kind: 'usage',
     what: `run ${run.spec.run} has no task ${id}${hint(id, ids)}`,
-    next: `skein status ${run.spec.run}`,
+    ...nextStep('show-run', run.spec.run),
   });
 }
 

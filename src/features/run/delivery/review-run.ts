@@ -7,6 +7,7 @@ import type { work } from '../../../core/contracts/index.ts';
 import type { Places } from '../../../runtime/embedded/index.ts';
 import { dismissedField } from './dismissals.ts';
 import { resolvePersonName, sendSigned, wellFormed } from './signed-commands.ts';
+import { nextStep } from '../../../platform/next-step.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { LiveRun, ReviewDecision, RunView } from '../types.ts';
 import type { Outcome } from '../../../platform/types.ts';
@@ -54,9 +55,9 @@ export async function reviewRun(site: ReviewSite, run: string, request: ReviewDe
     }
     if (!isApplied && sentInSession !== view.run.sittings) {
       const reply = await sendSigned(site.places, 'review', review);
-      if (reply.kind === 'no-answer') return refuse({ kind: 'refused', what: reply.detail, next: `skein status ${run}` });
+      if (reply.kind === 'no-answer') return refuse({ kind: 'refused', what: reply.detail, ...nextStep('show-run', run) });
       if (reply.kind === 'answer' && !reply.answer.ok) {
-        return refuse({ kind: 'refused', what: reply.answer.detail, next: `skein status ${run}` });
+        return refuse({ kind: 'refused', what: reply.answer.detail, ...nextStep('show-run', run) });
       }
       if (reply.kind === 'answer') sentInSession = view.run.sittings;
     }
@@ -94,7 +95,7 @@ function confirmDecision(view: RunView, { run, task, decision, comment }: work.R
   return refuse({
     kind: 'refused',
     what: `another decision about task ${task} came first; the task is now ${state}`,
-    next: `skein status ${run}`,
+    ...nextStep('show-run', run),
   });
 }
 
@@ -102,7 +103,8 @@ async function decideByReopening(site: ReviewSite, view: RunView, review: work.R
   const { phase } = view.run;
   if (phase !== 'stopped' && phase !== 'finished') {
     const next = `skein resume ${review.run}, then ${review.decision} it`;
-    return refuse({ kind: 'refused', what: `run ${review.run} was interrupted, and opening it would restart its agents`, next });
+    const what = `run ${review.run} was interrupted, and opening it would restart its agents`;
+    return refuse({ kind: 'refused', what, next, step: { action: 'resume-run', run: review.run } });
   }
   const policy = (await import('../../../platform/policy/policy.ts')).activePolicyReference(site.repository);
   const dismissed = await dismissedField(site.repository, view, review.task);
@@ -116,26 +118,26 @@ async function buildReview(repository: string, view: RunView, request: ReviewDec
   const comment = wellFormed(request.comment ?? '');
   const task = findTaskRecord(view, request.task);
   if (task === undefined) {
-    return refuse({ kind: 'usage', what: `run ${run} has no task ${request.task}`, next: `skein review ${run}` });
+    return refuse({ kind: 'usage', what: `run ${run} has no task ${request.task}`, ...nextStep('review', run) });
   }
   if (task.state !== 'held') {
     return refuse({
       kind: 'refused',
       what: `task ${request.task} does not need review: it is ${task.state}`,
-      next: `skein review ${run}`,
+      ...nextStep('review', run),
     });
   }
   const change = task.attempts.at(-1)!.change!;
   if (request.change !== undefined && (request.change.length < 7 || !change.startsWith(request.change))) {
-    const what = `task ${request.task} holds the change ${change.slice(0, 12)}, not ${request.change}`;
-    return refuse({ kind: 'refused', what, next: `skein review ${run}` });
+    const what = `task ${request.task} holds another change than the one that you reviewed`;
+    return refuse({ kind: 'refused', what, next: `skein review ${run}`, step: { action: 'review', run, task: request.task } });
   }
   if (decision === 'reject' && comment.trim() === '') {
     return refuse({
       kind: 'usage',
       what: 'a rejection needs a reason, which the next attempt receives',
-
       next: `skein reject ${run} TASK -m REASON`,
+      step: { action: 'correct-input' },
     });
   }
   if (comment.length > COMMENT_MAX) {

@@ -22,6 +22,7 @@ export function shortfallProblem(shortfall: Shortfall, run?: string): Problem {
     what: `${name} of ${usd(limit.max)} USD is too low: ${shortfallText(shortfall)}`,
     details: [],
     next: run === undefined ? `repeat the command with ${flag} or more` : `skein resume ${run} ${flag} --yes`,
+    ...(limit.scope === 'run' && { step: { action: 'raise-limit' } }),
   };
 }
 

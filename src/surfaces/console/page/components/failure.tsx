@@ -36,6 +36,7 @@ const ADVICE: Readonly<Record<NextStep['action'], (step: NextStep) => Advice | n
   'lift-halt': () => ['Lift the halt in the banner at the top of the page, and then try again.'],
   'show-dead-letters': () => ['Show the dead letters', link('/dead-letters')],
   'try-again': () => ['Check the present state on this page, and then try again.'],
+  'raise-limit': () => ['Choose a higher limit, and then try again.'],
   'sign-in': () => ['Sign in again.'],
   'correct-input': () => null,
 };
