@@ -6,8 +6,9 @@ import { startScene } from '../http/runs-start-fixture.ts';
 import { noChromium, openConsole } from './harness.ts';
 
 const FILES = {
-  // The first attempt waits to be halted. Every change edits CI, so it is held.
-  'agent.sh': `if [ "$SKEIN_ATTEMPT" = 1 ]; then sleep 600; fi; echo "# attempt $SKEIN_ATTEMPT" >> CODEOWNERS`,
+  // Each attempt waits for the test. Its change edits CODEOWNERS, so it is held.
+  'agent.sh': 'until [ -e step.1 ]; do sleep 0.1; done; echo "# more" >> CODEOWNERS',
+  '.gitignore': 'step.*\n',
   'skein.yaml':
     'checks: ["true"]\nevidence: off\nlimits: { cost: 5 }\nagents:\n  script: { command: sh agent.sh, price: 0.25 }\n',
 };
@@ -16,7 +17,6 @@ const TASK = 'Name the owners\nAs in the sketch.';
 describe.skipIf(noChromium)('with Chromium, the dialogs and drafts of a run', { timeout: 240_000 }, () => {
   let scene, api, ui, picture;
   const button = (name) => ui.page.getByRole('button', { name, exact: true });
-  const attempts = async () => (await scene.view('1')).tasks[0].attempts.length;
   const stored = () =>
     ui.page.evaluate(async () => {
       const result = (request) => new Promise((resolve) => request.addEventListener('success', () => resolve(request.result)));
@@ -28,6 +28,15 @@ describe.skipIf(noChromium)('with Chromium, the dialogs and drafts of a run', { 
   async function attach(name, buffer = picture) {
     await ui.page.locator('input[type=file]').setInputFiles({ name, mimeType: 'image/png', buffer });
     await ui.see(name, '.image-picker');
+  }
+
+  async function finishAttempt(attempt) {
+    await ui.until(async () => {
+      const [{ spec, state, attempts }] = (await scene.view('1')).tasks;
+      if (state === 'working') scene.step('1', spec.id, 1);
+      expect(`${attempts.length} ${state}`).toBe(`${attempt} held`);
+    });
+    await scene.ends('1', 'held');
   }
 
   async function expectToOpen(name, within) {
@@ -102,7 +111,7 @@ describe.skipIf(noChromium)('with Chromium, the dialogs and drafts of a run', { 
     await ui.checkScreen('halt-lift-runs');
     await ui.press('Lift halt');
     await ui.see('Resumed run 1', '.toasts');
-    await scene.ends('1', 'held');
+    await finishAttempt(2);
 
     // This halt finds the run stopped already.
     const { id } = (await halt()).body;
@@ -121,8 +130,7 @@ describe.skipIf(noChromium)('with Chromium, the dialogs and drafts of a run', { 
     await ui.press('Reject');
 
     await ui.see(/Rejected in review.*Name a team/s, '.conversation-log');
-    await ui.until(async () => expect(await attempts()).toBe(3));
-    await scene.ends('1', 'held');
+    await finishAttempt(3);
   });
 
   it("keeps a reply's image across a reload, sends it alone, and opens it", async () => {
@@ -133,8 +141,7 @@ describe.skipIf(noChromium)('with Chromium, the dialogs and drafts of a run', { 
     await ui.press('Send');
 
     await expectToOpen(/^second-/, '.conversation-log');
-    await ui.until(async () => expect(await attempts()).toBe(4));
-    await scene.ends('1', 'held');
+    await finishAttempt(4);
     await ui.checkScreen('runs-attached-images');
   });
 
