@@ -618,7 +618,7 @@ export const PlanDocument = Type.Object(
     versions: Versions,
     sandbox: Sandbox,
     refusal: described(
-      'Why `skein run` would not start this plan: the machine lacks that sandbox.',
+      'Why `skein run` would not start this plan: the machine lacks that sandbox, or a cost limit cannot pay for one attempt.',
       Type.Optional(Type.Object({ what: Text, details: Type.Array(Text), next: Text }, closed)),
     ),
     swarm: Type.Object({ worth: Type.Boolean(), why: Text }, closed),

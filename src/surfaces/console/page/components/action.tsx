@@ -1,6 +1,7 @@
 /** Buttons that change something: the role they need, a confirmation, and their pending and failed states. */
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { type Problem, toProblem } from '../api.ts';
+import { openFormDraft, useDraftedForm } from '../form-drafts.ts';
 import type { Content, View } from '../format.ts';
 import { IS_REPORT } from '../is-report.ts';
 import { type Role, useMissingRoleReason } from '../session.ts';
@@ -13,6 +14,8 @@ export interface Confirmation {
   /** Explains the consequences. It may contain further inputs, each of which needs a `name`. */
   readonly body?: Content;
   readonly comment?: 'optional' | 'required';
+  /** Names the action and its subject. What was typed is kept under this name until the action succeeds. */
+  readonly draft?: string;
 }
 
 export interface ActionProps<T> {
@@ -94,17 +97,24 @@ async function perform<T>({ run, done }: ActionProps<T>, fields: Readonly<Record
 function Confirm<T>({ action }: { readonly action: ActionProps<T> }): View {
   const { title, body, comment } = action.confirm!;
   const { isPending, problem, start } = useAction();
+  const subject = action.confirm?.draft;
+  const draft = subject === undefined ? undefined : openFormDraft(subject);
+  const form = useDraftedForm(draft);
   // `overlay` holds the page's one open dialog. Close it only if it is still this dialog.
   const thisDialog = useRef(overlay.value).current;
   const close = (): void => overlay.set(overlay.value === thisDialog ? null : overlay.value);
   const submit = (event: Event): void => {
     event.preventDefault();
     const fields = Object.fromEntries(new FormData(event.target as HTMLFormElement)) as Record<string, string>;
-    void start(() => perform(action, fields).then(close));
+    void start(async () => {
+      await perform(action, fields);
+      void draft?.clear();
+      close();
+    });
   };
   return (
     <Dialog title={title} onClose={close}>
-      <form class="stack" onSubmit={submit}>
+      <form ref={form} class="stack" onSubmit={submit}>
         {typeof body === 'string' ? <p>{body}</p> : body}
         {comment !== undefined && (
           <label class="field">
