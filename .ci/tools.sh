@@ -11,7 +11,7 @@ tools_for() {
     gate) echo postgresql nats-server iproute2 busybox gcc chromium gitea claude ;;
     core) echo postgresql nats-server openssl bubblewrap seaweedfs actionlint ;;
     runs) echo postgresql redis-server mariadb-server iproute2 nftables iptables curl bubblewrap busybox gcc fuse oldest_git git-lfs git-crypt gnupg openssh-client openssh-server python3-pytest python3-pip maven gradle cmake cargo go ruff managers python_managers runners other_runners runner_versions agents actionlint ;;
-    watch) echo postgresql nats-server iproute2 gnupg openssh-client gitea schemas claude ;;
+    watch) echo postgresql nats-server iproute2 gnupg openssh-client gitea chromium schemas claude ;;
     fleet) echo postgresql nats-server python3-pip maven kafka ;;
     cluster) echo postgresql nats-server iproute2 openssl chromium pgbouncer orms prometheus deployment kubernetes containerd containernetworking-plugins nftables buildah debootstrap debian maven kafka ;;
     llm) echo postgresql nats-server chromium llama chat_model ai_sdks ;;

@@ -3467,6 +3467,7 @@ export interface components {
             readonly from: string;
             readonly to: string;
             readonly tasks: readonly string[];
+            readonly leftOut: readonly components["schemas"]["LeftOutTask"][];
             readonly notes: readonly string[];
             readonly verdicts: readonly components["schemas"]["CheckVerdict"][];
         };
@@ -3477,6 +3478,7 @@ export interface components {
             readonly from: string;
             readonly to: string;
             readonly tasks: readonly string[];
+            readonly leftOut: readonly components["schemas"]["LeftOutTask"][];
             readonly notes: readonly string[];
             readonly plan: string | null;
             readonly unfinished: number;
@@ -3509,6 +3511,15 @@ export interface components {
             readonly cause: string | null;
             /** @description Ends with … after 300 characters */
             readonly summary: string;
+        };
+        /** LeftOutTask */
+        readonly LeftOutTask: {
+            readonly task: string;
+            readonly title: string;
+            /** @enum {string} */
+            readonly reason: "dismissed" | "correction-pending" | "not-corrected" | "needs-left-out" | "unfinished";
+            /** @description The reason in words */
+            readonly detail: string;
         };
         /** LineComment */
         readonly LineComment: {
@@ -4650,7 +4661,7 @@ export interface components {
             readonly url: string | null;
             readonly commit: string;
             readonly command: string;
-            /** @description Why it ended */
+            /** @description Why it ended, or that it is not the task's current change */
             readonly detail: string;
             /** @description The last 65536 characters of its output */
             readonly log: string;

@@ -14,6 +14,7 @@ export type {
   ReviewDecision,
   LandOptions,
   LandReport,
+  LeftOutTask,
   PublishOptions,
 } from '../features/run/types.ts';
 export type {

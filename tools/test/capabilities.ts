@@ -8,7 +8,7 @@ const PATTERNS = {
     '{src,test}/operations/{watch,coding}/**',
     'test/operations/watch*',
     'test/cluster/{watch,coding}',
-    'test/real/{gitea,one-ticket,pull-requests,signed-commits,watch*}',
+    'test/real/{console-pull-request,gitea,one-ticket,pull-requests,signed-commits,watch*}',
     'test/features/run/pull-request*',
     'examples/watch/**',
   ],

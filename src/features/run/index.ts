@@ -7,6 +7,7 @@ export type {
   RunRow,
   LandOptions,
   LandReport,
+  LeftOutTask,
   LedgerReport,
   LiveProcess,
   LiveRun,
@@ -125,7 +126,8 @@ export type { isImageFile, readImageFile, readPicture, readPictureList, readStor
 export type { storeImages, withImageFiles } from './tasks/attached-images.ts';
 export { catchProblem, openTask, type ReplySite, replyToTask } from './delivery/reply-to-task.ts';
 export { editedCheckouts, removeCheckouts } from './delivery/task-checkout.ts';
-export type { Preview, PreviewLog, startPreview } from './preview/preview.ts';
+export type { Preview, PreviewEnding, PreviewLog, startPreview } from './preview/preview.ts';
+export type { previewedChange } from './preview/previewed-change.ts';
 export { Notifier } from './delivery/notifications.ts';
 export { publishRun } from './delivery/publish-run.ts';
 export { publishTasks, tasksToPublish } from './delivery/publish-tasks.ts';
@@ -195,19 +197,10 @@ export {
 } from './delivery/dismissals.ts';
 export { ReadyTasks, type FinishedWork, type TaskProgress } from './delivery/ready-tasks.ts';
 export { runCache } from './history/run-cache.ts';
-export { withRelatedTasks } from './delivery/task-selection.ts';
+export { selectTasks } from './delivery/task-selection.ts';
 export { agentsOnPath } from '../../shared/agents/index.ts';
 export { isPerson } from './agents/core/revisions.ts';
-export {
-  countTasks,
-  countUnfinished,
-  currentRound,
-  groupRounds,
-  lastCommittedRound,
-  roundsOf,
-  wholeTask,
-  wholeTasks,
-} from './task-rounds.ts';
+export { countTasks, currentRound, groupRounds, lastCommittedRound, roundsOf, wholeTask, wholeTasks } from './task-rounds.ts';
 export {
   changeParts,
   type ChangeSize,

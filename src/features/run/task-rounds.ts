@@ -51,7 +51,7 @@ export function countTasks(records: readonly work.TaskRecord[]): { readonly task
   return { tasks: tasks.length, landed: tasks.filter(({ state }) => state === 'landed').length };
 }
 
-/** The number of the user's tasks that a landing leaves out. A pending resolution does not count, because the landing makes it. */
+/** The number of the user's unfinished tasks. A pending resolution does not count, because a landing makes it. */
 export function countUnfinished(records: readonly work.TaskRecord[]): number {
   return records.filter(({ spec, state, merge }) => spec.given && state !== 'landed' && merge?.pick === undefined).length;
 }

@@ -629,6 +629,8 @@ export interface LandOptions extends ResolveOptions {
   readonly hooks?: boolean;
   /** Replaces the message of each commit, above Skein's trailers. It may have the placeholders of `commit-message`, such as `{title}`. */
   readonly message?: string;
+  /** True also lands the tasks that the named ones need. Default: false. */
+  readonly withNeeds?: boolean;
   /** True only reports what would land: no check runs and the branch does not move. */
   readonly dryRun?: boolean;
   /** The `plan` that a dry run reported. Landing fails if the branch or the run's commits have changed since. */
@@ -666,6 +668,8 @@ export interface LandReport {
   readonly to: string;
   /** Ids of the tasks that were landed. */
   readonly tasks: readonly string[];
+  /** The tasks that stay out. If tasks were named, it has only those and the tasks that they need. */
+  readonly leftOut: readonly LeftOutTask[];
   /** Results of the checks on the landed tree. */
   readonly verdicts: readonly work.VerdictSummary[];
   /** Set by a dry run. It identifies the branch and the commits, and can be passed as `LandOptions.plan`. */
@@ -676,6 +680,16 @@ export interface LandReport {
   readonly conflicts?: readonly string[];
   /** Whether commits were signed, and whether hooks ran or were skipped. */
   readonly notes?: readonly string[];
+}
+
+/** A task that a landing leaves out, together with its follow-ups. */
+export interface LeftOutTask {
+  readonly task: string;
+  readonly title: string;
+  /** `not-corrected`: a reply has led to no change. `needs-left-out`: it needs a task that was dismissed or sent back. */
+  readonly reason: 'dismissed' | 'correction-pending' | 'not-corrected' | 'needs-left-out' | 'unfinished';
+  /** The reason in words. */
+  readonly detail: string;
 }
 
 /** The result of verifying a ledger. */

@@ -3,7 +3,8 @@
  * `pushed` is the newest commit of the request's `branch` on the remote, or null.
  */
 import { NonRetryableError } from '../../features/fleet/engine/index.ts';
-import { landedRounds } from '../../features/run/index.ts';
+import { DISMISSED } from '../../core/structures/plain-names.ts';
+import { landedRounds, selectTasks } from '../../features/run/index.ts';
 import { afterDiscard, type Discard, findDiscard, lastSeen, withBase, withDerivedBases } from './branch-history.ts';
 import { hasOutdatedChecks } from './changed-settings.ts';
 import type { CodingVerdict } from './contract.ts';
@@ -11,7 +12,7 @@ import { findInheritedTips, findUnrecordedWork } from './foreign-commits.ts';
 import { isUnchecked, pushRebased, pushWork } from './push.ts';
 import { afterRebase, findUnstoredRebase } from './rebase.ts';
 import type { Tip } from './remote.ts';
-import { awaitsItsMerge } from './sessions.ts';
+import { awaitsItsMerge, isDismissed } from './sessions.ts';
 import { diffForReview, readChange } from './stored-change.ts';
 import { collectWork } from './stored-work.ts';
 import type { CurrentRun, TaskCall } from './task-call.ts';
@@ -153,16 +154,22 @@ export async function pushAndStoreVerdict(
   // A run that has only merged says nothing about the work, which an earlier run did.
   const isOnlyMerged = isContinued === true && landedRounds(view.tasks).length === 0;
   const built = buildVerdict(view, (await call.runRequest()).costMax, call.state);
+  const isSetAside = await isDismissed(call, view);
   const outcome = {
     ...built,
     ...(isOnlyMerged && summary),
     ...(built.decisionRecord && { decisionRecord: built.decisionRecord }),
     ...(awaitsItsMerge(call, view) && { state: 'landed' as const, message: '' }),
+    ...(isSetAside && { state: 'not-done' as const, message: DISMISSED, heldChange: null }),
   };
   const work = await collectWork(call.workplace.places, call.state, view);
 
   let commit = landed > 0 || isContinued === true ? tip : null;
-  if (branch !== undefined && commit !== null && pushed !== null && !(await call.workplace.remote.contains(tip, pushed))) {
+  const { isBranchDeliverable } = await selectTasks(call.runs.repository, view, { named: [], destination: pushed ?? undefined });
+  if (branch !== undefined && (isSetAside || !isBranchDeliverable)) {
+    // A person has dismissed the work, or has sent it back before it was pushed.
+    commit = commit === null ? null : (call.state.pushed?.commit ?? null);
+  } else if (branch !== undefined && commit !== null && pushed !== null && !(await call.workplace.remote.contains(tip, pushed))) {
     // Others have pushed commits that the run has not merged yet, so push nothing and report the commit that was last pushed.
     // The verdict says why the merge has not landed.
     commit = call.state.pushed?.commit ?? null;

@@ -4,7 +4,14 @@
  */
 import { randomUUID } from 'node:crypto';
 import { NonRetryableError } from '../../features/fleet/engine/index.ts';
-import { isPerson, type LiveRun, type MergeOptions, type RunView, usageLimitWait } from '../../features/run/index.ts';
+import {
+  dismissedTasks,
+  isPerson,
+  type LiveRun,
+  type MergeOptions,
+  type RunView,
+  usageLimitWait,
+} from '../../features/run/index.ts';
 import { attachmentsDirectory } from './attachments.ts';
 import { withBase } from './branch-history.ts';
 import { findInherited } from './decisions.ts';
@@ -31,7 +38,7 @@ export interface RunSession {
 
 /**
  * Returns the next session that the call needs, or null if there is none. Without a run on this machine, `restart` decides.
- * Otherwise the first of these that applies:
+ * A dismissed task gets a session only for a person's reply. Otherwise the first of these that applies:
  * 1. Continue an interrupted run.
  * 2. Merge what others pushed to the branch.
  * 3. Merge the base branch, if the call asks for an `update`.
@@ -61,6 +68,8 @@ export async function nextSession(
       return (await call.unwrapOrRetry(run, replied)).resumed;
     },
   };
+  if (await isDismissed(call, view)) return mustSend && (call.request.isSupervised !== true || isPerson(reply!.by)) ? send : null;
+
   const unchanged = { agentsMax: null, attemptsMax: null, wallTimeMs: null };
   const resume: RunSession = { start: async (limits) => orRetry(await call.runs.resume(run, { ...unchanged, ...limits })) };
 
@@ -91,6 +100,10 @@ export async function nextSession(
   }
 
   return mustSend ? send : null;
+}
+
+export async function isDismissed(call: TaskCall, view: RunView): Promise<boolean> {
+  return (await dismissedTasks(call.runs.repository, view)).size > 0;
 }
 
 /** Whether the run exists only for a merge that was not requested yet. Its task landed in an earlier run, so no agent starts. */

@@ -1,5 +1,6 @@
 /** One repository as a whole: `openRuns` and the checks behind `skein doctor`. */
 export { actingFor, listTasks, openRuns, previewTask, siteOf, usingMemory } from './open.ts';
+export type { TaskPreview } from './preview.ts';
 export { runRequest } from './arguments.ts';
 export { examineHome, examineMachine, examinePlan, type Finding, missing } from './doctor.ts';
 export { RunReader, type RunSnapshot } from './run-reader.ts';

@@ -8,7 +8,6 @@ import { withCheckedArguments } from './arguments.ts';
 import type { GitIo } from '../../shared/workspace/index.ts';
 import { direct } from '../../runtime/embedded/exec.ts';
 import { repositoryPlaces } from '../../runtime/embedded/places.ts';
-import type { Preview, PreviewLog } from '../../features/run/index.ts';
 import type { AgentMemory } from '../../features/run/types.ts';
 import { Halts } from '../../platform/halt/halts.ts';
 import { refuse } from '../../platform/problem.ts';
@@ -17,6 +16,7 @@ import { isRestoring } from '../backup/restoring.ts';
 import type { Runs } from './types.ts';
 import { type Site, listRuns, readRun, runMetrics, runEvidence, saveReport, savedReport, runAccess } from './run-records.ts';
 import { dismiss, land, publish, publishTasks, recordSent } from './land.ts';
+import type { PreviewListener, TaskPreview } from './preview.ts';
 import type { TaskList } from './task-list.ts';
 import { liftHalt, thaw } from './lift-halts.ts';
 import { orderHalt } from './run-halts.ts';
@@ -110,8 +110,8 @@ export async function listTaskIds(runs: Runs): Promise<Map<string, string[]>> {
 }
 
 /** Starts a task's application in the sandbox. Throws `ProblemError` if it cannot start. */
-export async function previewTask(runs: Runs, run: string, task: string, log: PreviewLog): Promise<Preview> {
-  return (await import('./preview.ts')).previewTask(siteOf(runs), run, task, log);
+export async function previewTask(runs: Runs, run: string, task: string, listener: PreviewListener): Promise<TaskPreview> {
+  return (await import('./preview.ts')).previewTask(siteOf(runs), run, task, listener);
 }
 
 export function siteOf(runs: Runs): Site {

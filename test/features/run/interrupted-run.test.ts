@@ -29,6 +29,6 @@ it('refuses a push, a preview and a session until the run is resumed', { timeout
   expect(await runs.publish('1', null)).toMatchObject(refusal('a push'));
   expect(await runs.publishTasks('1', ['one'])).toMatchObject(refusal('a push'));
   expect(git(origin, 'branch', '--list', 'skein/*')).toBe('');
-  await expect(previewTask(siteOf(runs), '1', 'one', () => {})).rejects.toMatchObject(refusal('a preview'));
+  await expect(previewTask(siteOf(runs), '1', 'one', { log() {}, onStart() {} })).rejects.toMatchObject(refusal('a preview'));
   await expect(openSession(siteOf(runs), '1', 'one', {})).rejects.toMatchObject(refusal('a session'));
 });

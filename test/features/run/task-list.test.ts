@@ -136,7 +136,7 @@ describe('a finished task that is ready to land', { timeout: 240_000 }, () => {
     await json('task', 'dismiss', 'first');
     expect((await text('status')).text).toMatch(/first [^✓]* dismissed/);
     expect((await text('runs', 'show')).text).toMatch(/ready 1 of 2 tasks .* dismissed 1 task first/);
-    expect(JSON.stringify(await json('land'))).toMatch(/install them with: npm install.*left out as dismissed: first/);
+    expect((await text('land')).text).toMatch(/install them with: npm install.*left out first: it was dismissed/);
     expect(existsSync(join(top, 'first.txt'))).toBe(false);
     expect(git(top, 'log', '-1', '--format=%s')).toBe('Add a dependency');
   });

@@ -1,14 +1,24 @@
 // A task's preview is started from its page, and opened in the same browser as the console.
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { previewProject } from '../../features/run/preview-project.ts';
 import { startApi } from '../http/fixture.ts';
 import { noChromium, openConsole } from './harness.ts';
 
+// After a reply, the agent works until the file that the reply names exists.
+const AGENT = `case $SKEIN_PROMPT in
+*'Wait for '*) until [ -e "$(printf %s "$SKEIN_PROMPT" | sed -n 's/^Wait for //p')" ]; do sleep 0.1; done; echo Better title >title.txt;;
+*lock*) echo Held title >title.txt; echo "#" >yarn.lock;;
+*) echo New title >title.txt;;
+esac
+`;
+
 describe.skipIf(noChromium)('with Chromium, a preview', { timeout: 240_000 }, () => {
   let project, api, ui, app;
 
   beforeAll(async () => {
-    project = previewProject();
+    project = previewProject({ files: { 'agent.sh': AGENT } });
     await project.run('--check=true');
     api = await startApi({ cwd: project.top });
     ui = await openConsole(api.urlAs('approver,operator'));
@@ -59,6 +69,25 @@ describe.skipIf(noChromium)('with Chromium, a preview', { timeout: 240_000 }, ()
 
   it('runs once, however often it is started', async () => {
     expect((await api.request('POST', '/runs/1/tasks/lock/preview', {})).body.url).toBe(app.url());
+  });
+
+  it('is marked as earlier after a reply, and serves the new change once that can be approved', async () => {
+    const earlier = app.url();
+    const gate = join(project.top, 'gate');
+    await api.post('/runs/1/tasks/lock/reply', { text: `Wait for ${gate}` });
+    await ui.see('from before the last reply', '.panel');
+    await ui.checkScreen('runs-preview-earlier');
+
+    writeFileSync(gate, '');
+    await ui.see('Better title', '.diff-lines');
+    await ui.page.getByRole('button', { name: /^Approve/ }).waitFor();
+    expect((await api.get('/runs/1/tasks/lock/preview')).body.url).not.toBe(earlier);
+    const link = ui.page.getByRole('link', { name: /\.localhost:/ });
+    await ui.until(async () => expect(await link.innerText()).not.toContain(earlier));
+    await expect(app.reload()).rejects.toThrow('ERR_CONNECTION_REFUSED');
+    [app] = await Promise.all([ui.context.waitForEvent('page'), link.click()]);
+    expect(await app.locator('h1').innerText()).toBe('Better title');
+    await ui.page.bringToFront();
   });
 
   it('stops with its button', async () => {

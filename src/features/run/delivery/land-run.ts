@@ -22,22 +22,21 @@ import type { LocalLandSite } from './land-site.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import type { LandOptions, LandReport, RunView } from '../types.ts';
 import { installHints } from './install-hint.ts';
-import { originalId } from './dismissals.ts';
-import { carriedTasks, undismissedTasks } from './task-selection.ts';
+import { carriedTasks, confirmSelection, type Selection, selectTasks, withheldError } from './task-selection.ts';
 import { catchProblem } from './reply-to-task.ts';
 import { Placement, type PlacementChecks } from './conflicts/placement.ts';
 import type { Resolver } from './conflicts/request-resolution.ts';
 import { amendingPicks, isPick } from './core/merges.ts';
 import { recheck, runHaltScopes } from './recheck.ts';
-import { findTasksOn } from './task-places.ts';
+import { findDelivered } from './withheld-tasks.ts';
 import type { Outcome } from '../../../platform/types.ts';
 
 const LANDING_METHODS = { fastForward: 'fast-forward', rebase: 'rebase', nothing: 'already there' } as const;
 
 /**
- * Lands the named `tasks` on the user's branch, or the whole run if the list is empty. It plans a fast-forward or rebase from
- * `plan.from` to `plan.to`, runs the checks on the result, applies the repository's commit hooks and signing, and finally moves
- * the branch.
+ * Lands the named `tasks` on the user's branch, or the whole run if the list is empty, as far as `selectTasks` allows. It plans a
+ * fast-forward or rebase from `plan.from` to `plan.to`, runs the checks on the result, applies the repository's commit hooks and
+ * signing, and finally moves the branch.
  *
  * If `resolve` is given and a commit conflicts, or fails the checks there, its task's agent puts it on the branch, and the landing
  * is planned again.
@@ -63,15 +62,28 @@ export function landRun(
         step: { action: 'show-run', run },
       });
     }
-    const chosen = tasks.length === 0 ? await undismissedTasks(site.repository, view) : tasks;
-    const report = await new Lander(site, view, chosen === null ? undefined : withMerges(view, chosen), options, resolve).land();
-    if (tasks.length > 0 || chosen === null) return report;
-    const left = new Set(view.tasks.filter(({ spec, state }) => state === 'landed' && !chosen.includes(spec.id)).map(originalId));
-    return { ...report, notes: [...report.notes!, `left out as dismissed: ${[...left].join(', ')}`] };
+    const selection = await selectTasks(site.repository, view, {
+      named: tasks,
+      withNeeds: options.withNeeds,
+      destination: 'HEAD',
+    });
+    if (selection.isRefused) {
+      const what =
+        tasks.length === 0
+          ? `no task of run ${run} can land`
+          : `${tasks.join(', ')} cannot land${tasks.length > 1 ? ' together' : ''}`;
+      throw withheldError(view, selection, what);
+    }
+    return new Lander(site, view, { tasks, selection }, options, resolve).land();
   });
 }
 
 type Checked = Awaited<ReturnType<typeof recheck>>;
+
+interface LandRequest {
+  readonly tasks: readonly string[];
+  readonly selection: Selection;
+}
 
 interface Planned {
   readonly plan: LandPlan | LandRefusal;
@@ -81,6 +93,8 @@ interface Planned {
 class Lander {
   readonly #site: LocalLandSite;
   readonly #options: LandOptions;
+  /** The tasks that the caller has named, and what was selected for them. */
+  readonly #request: LandRequest;
   readonly #resolve: Resolver | undefined;
   /** The picked commits whose agents have been asked. */
   readonly #asked = new Set<string>();
@@ -88,16 +102,12 @@ class Lander {
   #named: readonly string[] | undefined;
   #view: RunView;
 
-  constructor(
-    site: LocalLandSite,
-    view: RunView,
-    named: readonly string[] | undefined,
-    options: LandOptions,
-    resolve: Resolver | undefined,
-  ) {
+  constructor(site: LocalLandSite, view: RunView, request: LandRequest, options: LandOptions, resolve: Resolver | undefined) {
     this.#site = site;
     this.#view = view;
-    this.#named = named;
+    this.#request = request;
+    const { tasks, selection } = request;
+    this.#named = tasks.length === 0 && selection.withheld.length === 0 ? undefined : withMerges(view, selection.tasks);
     this.#options = options;
     this.#resolve = resolve;
   }
@@ -107,12 +117,17 @@ class Lander {
     const first = await this.#plan('none');
     const outline = first.plan.ok ? first.plan : first.plan.conflict;
     if (outline === undefined) throw this.#refusal(first.plan as LandRefusal);
-    if (first.plan.ok && first.plan.kind === 'nothing') return this.#report(first.plan, first.placement);
+    const { withheld, notes } = this.#request.selection;
+    if (first.plan.ok && first.plan.kind === 'nothing') {
+      // The commits of the expected plan may be those that are now withheld.
+      if (expected !== undefined && withheld.length > 0) throw this.#planChanged(outline.branch);
+      return this.#report(first.plan, first.placement);
+    }
 
     // A plan's id lets a caller confirm that nothing has changed since a dry run. It names the commits on the run's branch where
     // the result is not known in advance: an agent may resolve a conflict, or a regenerated file may have a timestamp.
     const commits = outline.commits.map(({ was }) => was).join(' ');
-    const planId = (to: string): string => sha256Hex(`${outline.branch} ${outline.from} ${to}`).slice(0, 16);
+    const planId = (to: string): string => sha256Hex([outline.branch, outline.from, to, ...notes].join(' ')).slice(0, 16);
     const resolvingId = planId(`resolving ${commits}`);
     if (dryRun && plansResolution && (!first.plan.ok || first.placement.isTentative)) {
       const conflicts = first.plan.ok ? [] : [first.plan.message];
@@ -162,15 +177,9 @@ class Lander {
 
   async #plan(checks: PlacementChecks): Promise<Planned> {
     const { io, repository } = this.#site;
-    const { run, base } = this.#view.run.spec;
+    const { run } = this.#view.run.spec;
     const placement = new Placement(this.#site, await objectStoreOptions(io, repository), this.#view, checks);
-    const tasks = new Map(
-      this.#view.tasks.flatMap(({ spec, commit, merge }) => (commit === null || merge !== undefined ? [] : [[spec.id, commit]])),
-    );
-    const findSquashed = async (head: string): Promise<string[]> =>
-      [...(await findTasksOn(io, repository, run, { base, tasks }, head))].flatMap(([task, presence]) =>
-        presence === 'reverted' ? [] : task,
-      );
+    const findSquashed = async (head: string): Promise<string[]> => [...(await findDelivered(repository, this.#view, head))];
     return {
       plan: await this.#unlessHalted(
         planLand(io, repository, run, this.#named, {
@@ -271,6 +280,8 @@ class Lander {
     });
     if (!final.ok) throw this.#refusal(final);
     await refuseIfHalted(this.#site, this.#view); // check again, because hooks can take a long time
+    const named = plan.commits.map(({ task }) => task);
+    await confirmSelection(repository, this.#view, { named, asIs: this.#request.tasks, destination: plan.from });
     const done = await applyLand(io, repository, final);
     if (!done.ok) throw this.#refusal(done);
 
@@ -308,12 +319,13 @@ class Lander {
       from,
       to,
       tasks: commits.map(({ task }) => task),
+      leftOut: this.#request.selection.leftOut,
       verdicts: [],
     };
     if (kind === 'nothing') return { ...report, notes: skipped };
     return {
       ...report,
-      notes: [...placement.notes, ...skipped],
+      notes: [...this.#request.selection.notes, ...placement.notes, ...skipped],
       ...(placement.combined.size > 0 && { combined: [...placement.combined] }),
     };
   }
@@ -339,7 +351,8 @@ class Lander {
   #planChanged(branch: string): ProblemError {
     const { run } = this.#view.run.spec;
     const what = `${branchName(branch)} or run ${run} has changed since that plan was made; nothing was landed`;
-    return new ProblemError({ kind: 'refused', what, next: `skein land ${run} --dry-run`, step: { action: 'try-again' } });
+    const advice = { next: `skein land ${run} --dry-run`, step: { action: 'try-again' as const } };
+    return withheldError(this.#view, this.#request.selection, what, advice);
   }
 
   /** The command that lands the same tasks. */

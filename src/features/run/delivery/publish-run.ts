@@ -4,16 +4,17 @@ import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { derivedCommitMatcher, RunHistory } from '../../../shared/workspace/repository/landed.ts';
 import { contains, mergeBase, mergeCommits, objectStoreOptions } from '../../../shared/workspace/repository/merge-commits.ts';
+import { groupRounds, lastCommittedRound } from '../task-rounds.ts';
 import type { PublishOptions, PullRequest, RunView } from '../types.ts';
 import { commitToMerge, copyForPush, lastShared, type SharedCommit } from './commit-copies.ts';
 import { amendingPicks } from './core/merges.ts';
-import { findRunPullRequest } from './deliveries.ts';
+import { Deliveries, findRunPullRequest } from './deliveries.ts';
 import type { LandSite } from './land-site.ts';
 import { formatRetryCommand, PullRequestService, type RemoteBranch, withoutPassword } from './pull-request-service.ts';
 import { pullRequestTarget } from './pull-request-target.ts';
 import { pullRequestText } from './pull-request-text.ts';
 import { PublishedBranch } from './published-branch.ts';
-import { undismissedTasks } from './task-selection.ts';
+import { confirmSelection, type SelectionRequest, selectTasks, withheldError } from './task-selection.ts';
 import { catchProblem } from './reply-to-task.ts';
 import type { Resolver } from './conflicts/request-resolution.ts';
 
@@ -29,12 +30,11 @@ export function publishRun(
     const branch = `skein/${run}`;
     const retryCommand = formatRetryCommand([run], options);
 
-    if ((await undismissedTasks(site.repository, view)) !== null) {
-      throw new ProblemError({
-        kind: 'refused',
-        what: `${branch} also has the commits of dismissed tasks`,
-        next: `skein pr ${run} --each, or name the tasks`,
-      });
+    const asIs = await findProposedTasks(site, view);
+    const selection = await selectTasks(site.repository, view, { named: [], asIs });
+    if (!selection.isBranchDeliverable) {
+      const what = `${branch} also has the commits of tasks that were dismissed or sent back`;
+      throw withheldError(view, selection, what, { next: `skein pr ${run} --each, or name the tasks` });
     }
     if (amendingPicks(view.tasks).size > 0) {
       throw new ProblemError({
@@ -67,7 +67,7 @@ export function publishRun(
       ended: lastHead === null ? [] : [lastHead],
       base: base?.commit,
     });
-    const now = await updateBranch({ site, service, remote, base, resolve }, view);
+    const now = await updateBranch({ site, service, remote, base, resolve, asIs }, view);
 
     // A caller that supplies the text gets exactly that text.
     const content = text ?? { ...pullRequestText(now), ...(await service.template(base?.commit ?? view.run.spec.base)) };
@@ -76,7 +76,16 @@ export function publishRun(
   });
 }
 
-interface Context {
+/** The tasks that a pull request has already. A reply that has changed nothing does not withdraw them. */
+async function findProposedTasks({ repository }: LandSite, { run, tasks }: RunView): Promise<string[]> {
+  const startedAt = new Date(run.startedAt).toISOString();
+  const delivered = await new Deliveries(repository).read({ run: run.spec.run, startedAt, landed: run.landed });
+  return [...groupRounds(tasks)].flatMap(([id, rounds]) =>
+    delivered.pullRequestOf(lastCommittedRound(rounds).spec.id, id) === null ? [] : id,
+  );
+}
+
+interface Context extends Pick<SelectionRequest, 'asIs'> {
   readonly site: LandSite;
   readonly service: PullRequestService;
   readonly remote: PublishedBranch;
@@ -115,6 +124,8 @@ async function updateBranch(context: Context, view: RunView): Promise<RunView> {
   if (now !== undefined) history = await readHistory();
   if (remote.tip === null || shared?.original !== history.tip) {
     const commit = await copyForPush(site, service.identity, { head: history.tip, chain: history.commits, shared });
+    const named = history.landings.map(({ task }) => task);
+    await confirmSelection(site.repository, view, { named, asIs: context.asIs });
     await remote.push(
       commit,
       commit === history.tip && remote.tip === null ? `git push ${service.target.remote} ${remote.name}` : undefined,

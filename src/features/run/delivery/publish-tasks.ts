@@ -36,7 +36,7 @@ import { pullRequestText } from './pull-request-text.ts';
 import { PublishedBranch } from './published-branch.ts';
 import { catchProblem } from './reply-to-task.ts';
 import type { Resolver } from './conflicts/request-resolution.ts';
-import { carriedTasks, undismissedTasks } from './task-selection.ts';
+import { carriedTasks, confirmSelection, selectTasks, withheldError } from './task-selection.ts';
 import { TaskPullRequests } from './task-pull-requests.ts';
 
 /** The pull requests that together contain a task's work. Tasks that depend on it are stacked on these. */
@@ -78,17 +78,13 @@ export function publishTasks(
 ): Promise<Outcome<readonly TaskPullRequest[]>> {
   return catchProblem(async () => {
     const { run } = view.run.spec;
-    const tasks = tasksToPublish(view, named.length > 0 ? named : ((await undismissedTasks(site.repository, view)) ?? []));
+    tasksToPublish(view, named); // an unknown task is reported before the remote is contacted
     const retryCommand = formatRetryCommand([run, ...(named.length === 0 ? ['--each'] : named.map(shellWord))], options);
     const service = await PullRequestService.open(site, view, options, retryCommand);
     if (typeof service === 'string') {
-      return tasks.map((task) => ({
-        task,
-        ...pullRequestText(view, task),
-        published: false,
-        why: service,
-        commands: [retryCommand],
-      }));
+      const { tasks, leftOut } = await separateWithheld(site, view, named);
+      const unpublished = { published: false as const, why: service, commands: [retryCommand] };
+      return [...leftOut, ...tasks.map((task) => ({ task, ...pullRequestText(view, task), ...unpublished }))];
     }
     const base = await service.fetchBase();
     if (base === null) {
@@ -96,11 +92,36 @@ export function publishTasks(
       throw new ProblemError({ kind: 'missing', what, next: 'push it, or name another one with --base' });
     }
     const objects = await objectStoreOptions(site.io, site.repository);
-    const publisher = new TaskPublisher({ site, service, objects, base, resolve, tasks }, view);
+    const { tasks, leftOut } = await separateWithheld(site, view, named, base.commit);
+    const publisher = new TaskPublisher({ site, service, objects, base, resolve, tasks, named }, view);
     // A task that fails does not prevent the others from being published.
     for (const task of tasks) await catchProblem(() => publisher.publish(task));
-    return publisher.results;
+    const visited = new Set(publisher.results.map(({ task }) => task));
+    return [...leftOut.filter(({ task }) => !visited.has(task)), ...publisher.results];
   });
+}
+
+/** Returns the tasks to publish, and a result for each that is left out. Throws if none remains. */
+async function separateWithheld(
+  { repository }: LandSite,
+  view: RunView,
+  named: readonly string[],
+  destination?: string,
+): Promise<{ readonly tasks: readonly string[]; readonly leftOut: readonly TaskPullRequest[] }> {
+  const asked = tasksToPublish(view, named);
+  const selection = await selectTasks(repository, view, { named, destination });
+  const tasks = asked.filter((id) => selection.tasks.includes(id));
+  const refusal = (ids: readonly string[]): ProblemError =>
+    withheldError(view, selection, `${ids.join(', ')} cannot be published`);
+  if (tasks.length === 0 && selection.isRefused) throw refusal(asked);
+
+  const leftOut = selection.withheld
+    .filter(({ task }) => asked.includes(task))
+    .map(({ task, detail }) => {
+      const result = { task, ...pullRequestText(view, task), published: false as const, why: detail, commands: [] };
+      return named.length === 0 ? result : { ...result, problem: refusal([task]).problem };
+    });
+  return { tasks, leftOut };
 }
 
 interface Context {
@@ -108,8 +129,9 @@ interface Context {
   readonly service: PullRequestService;
   readonly objects: ObjectOptions;
   readonly base: RemoteBranch;
-  /** The tasks that were asked for. */
+  /** The tasks to publish, and the ids that the caller has named. */
   readonly tasks: readonly string[];
+  readonly named: readonly string[];
   /** Makes the run merge a commit, with an agent resolving any conflict. Undefined if conflicts should fail instead. */
   readonly resolve: Resolver | undefined;
 }
@@ -248,6 +270,11 @@ class TaskPublisher {
           });
         }
 
+        await confirmSelection(site.repository, this.#view, {
+          named: [task],
+          asIs: this.#context.named,
+          destination: base.commit,
+        });
         const commit = await this.#push(remote, built.commit, [base, ...stack.open]);
         const { title, body } = pullRequestText(this.#view, task, verdicts);
         const stackList = stack.open.map(({ name, url }) => `- ${url} (${escapeMarkdown(name)})\n`).join('');

@@ -1,18 +1,105 @@
-/** Decides which commits of a run go to the user's branch or into a pull request. */
-import { shellWord } from '../../../core/kernel/shell-quote.ts';
+/**
+ * Decides which tasks of a run are delivered. Landing, pull requests and the pushes of a fleet's coding agent all ask
+ * `selectTasks`, so none of them delivers work that a person has dismissed or sent back.
+ */
+import { nextStep } from '../../../platform/next-step.ts';
 import { ProblemError } from '../../../platform/problem.ts';
-import type { RunView } from '../types.ts';
-import { dismissedTasks, originalId } from './dismissals.ts';
+import type { Problem } from '../../../platform/types.ts';
+import { groupRounds } from '../task-rounds.ts';
+import type { LeftOutTask, RunView } from '../types.ts';
+import { originalId } from './dismissals.ts';
+import { TaskGraph } from './task-graph.ts';
+import { countReplies, findWithheldTasks, readRun } from './withheld-tasks.ts';
 
-/** Returns the named tasks with their finished follow-ups and everything that they need, in the order of the run. */
-export function withRelatedTasks({ tasks }: RunView, named: readonly string[]): string[] {
-  const byId = new Map(tasks.map((task) => [task.spec.id, task]));
-  const original = (id: string): string => (byId.has(id) ? originalId(byId.get(id)!) : id);
-  const wanted = new Set(named.map(original));
-  // A set's iterator also visits the entries that are added during the loop.
-  for (const id of wanted) for (const need of byId.get(id)?.spec.needs ?? []) wanted.add(original(need));
-  const finished = tasks.flatMap((task) => (task.state === 'landed' && wanted.has(originalId(task)) ? task.spec.id : []));
-  return [...new Set([...finished, ...named])];
+export interface SelectionRequest {
+  /** Empty for the whole run. Each task comes with its follow-ups. */
+  readonly named: readonly string[];
+  /** Adds the tasks that the named ones need. */
+  readonly withNeeds?: boolean | undefined;
+  /** The tasks that a person wants although their correction has ended without a change. Default: `named`. */
+  readonly asIs?: readonly string[] | undefined;
+  /** The revision that receives the tasks. What it has already holds up no other task. */
+  readonly destination?: string | undefined;
+}
+
+export interface Selection {
+  /** The ids to deliver, including follow-ups, in the order of the run. A named id that is not ready is passed on. */
+  readonly tasks: readonly string[];
+  /** For a request by name, only the named tasks and those that they need. */
+  readonly leftOut: readonly LeftOutTask[];
+  /** The tasks of `leftOut` that have commits on the run's branch. */
+  readonly withheld: readonly LeftOutTask[];
+  /** Whether the run's branch has nothing that must stay away from the destination. */
+  readonly isBranchDeliverable: boolean;
+  /** Whether a named task is withheld, or every ready task. */
+  readonly isRefused: boolean;
+  readonly notes: readonly string[];
+}
+
+export async function selectTasks(repository: string, view: RunView, request: SelectionRequest): Promise<Selection> {
+  const { named, withNeeds = false, asIs = named, destination } = request;
+  const graph = new TaskGraph(view);
+  const { objections, hasUndelivered, takenAsIs } = await findWithheldTasks(repository, view, graph, {
+    asIs: graph.originals(asIs),
+    destination,
+  });
+
+  const asked = named.length === 0 ? new Set(graph.titles.keys()) : graph.originals(named);
+  const related = graph.withNeeds(asked);
+  const wanted = withNeeds ? related : asked;
+  const ready = view.tasks.filter((task) => task.state === 'landed' && wanted.has(originalId(task)));
+  const kept = ready.flatMap((task) => (objections.has(originalId(task)) ? [] : task.spec.id));
+  const readyIds = new Set(ready.map(originalId));
+  const notReady = named.filter((id) => !readyIds.has(graph.original(id)));
+
+  const withheld = [...graph.titles].flatMap(([task, title]) => {
+    const objection = related.has(task) ? objections.get(task) : undefined;
+    return objection === undefined ? [] : { task, title, reason: objection.reason, detail: objection.detail };
+  });
+  return {
+    tasks: [...kept, ...notReady],
+    leftOut: [...withheld, ...(named.length === 0 ? unfinishedTasks(view) : [])],
+    withheld,
+    isBranchDeliverable: !hasUndelivered,
+    isRefused: named.length === 0 ? withheld.length > 0 && kept.length === 0 : withheld.some(({ task }) => asked.has(task)),
+    notes: takenAsIs.filter((id) => kept.includes(id)).map((id) => `${id} is taken as it was before the last reply`),
+  };
+}
+
+/** The error that names each withheld task with its reason. */
+export function withheldError(
+  { run }: RunView,
+  { withheld }: Selection,
+  what: string,
+  advice: Pick<Problem, 'next' | 'step'> = nextStep('show-run', run.spec.run),
+): ProblemError {
+  const details = withheld.map(({ task, detail }) => `${task}: ${detail}`);
+  return new ProblemError({ kind: 'refused', what, details, ...advice });
+}
+
+/**
+ * Throws if a person has decided against one of the named tasks since `view` was read. Call it just before a branch moves,
+ * because checks and hooks take minutes.
+ */
+export async function confirmSelection(repository: string, view: RunView, request: SelectionRequest): Promise<void> {
+  const { run } = view.run.spec;
+  const now = readRun(repository, run);
+  if (now === null)
+    throw new ProblemError({ kind: 'refused', what: `run ${run} was dropped meanwhile`, ...nextStep('list-runs') });
+  const selection = await selectTasks(repository, now, request);
+  if (selection.isRefused)
+    throw withheldError(now, selection, `a task of run ${run} was dismissed or sent back, and is not delivered`);
+
+  // A quick correction is ready again by now, but is not among the commits that were checked.
+  const rounds = groupRounds(now.tasks);
+  for (const [id, before] of groupRounds(view.tasks)) {
+    if (!selection.tasks.includes(id) || countReplies(rounds.get(id)!.at(-1)!) === countReplies(before.at(-1)!)) continue;
+    throw new ProblemError({
+      kind: 'refused',
+      what: `task ${id} has received a reply meanwhile, so its earlier version is not delivered`,
+      ...nextStep('show-run', run),
+    });
+  }
 }
 
 /** The ready tasks of earlier runs that these tasks were built on. */
@@ -23,25 +110,9 @@ export function carriedTasks({ run, tasks }: RunView, named: readonly string[]):
   );
 }
 
-/**
- * Returns the finished tasks that nobody has dismissed, or null if that is all of them. Throws `ProblemError` if none is left, or
- * if one of them needs a dismissed task.
- */
-export async function undismissedTasks(repository: string, view: RunView): Promise<string[] | null> {
-  const { run } = view.run.spec;
-  const dismissed = await dismissedTasks(repository, view);
-  const finished = view.tasks.flatMap(({ spec, state }) => (state === 'landed' ? spec.id : []));
-  const kept = finished.filter((id) => !dismissed.has(id));
-  if (kept.length === finished.length) return null;
-  if (kept.length === 0) {
-    throw new ProblemError({
-      kind: 'refused',
-      what: `the finished tasks of run ${run} were dismissed`,
-      next: `skein land ${run} ${shellWord(finished[0]!)}`,
-    });
-  }
-  const needed = withRelatedTasks(view, kept).find((id) => dismissed.has(id));
-  if (needed === undefined) return kept;
-  const what = `other tasks of run ${run} need ${needed}, which was dismissed`;
-  throw new ProblemError({ kind: 'refused', what, next: `dismiss those too, or name the tasks: skein land ${run} TASK...` });
+/** The user's tasks that have no commit yet. */
+function unfinishedTasks({ tasks }: RunView): LeftOutTask[] {
+  return tasks
+    .filter(({ spec, state, follows }) => spec.given && state !== 'landed' && follows === undefined)
+    .map(({ spec }) => ({ task: spec.id, title: spec.title, reason: 'unfinished', detail: 'it is not finished' }));
 }

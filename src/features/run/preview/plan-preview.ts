@@ -6,11 +6,10 @@ import { ProblemError } from '../../../platform/problem.ts';
 import { type GitIo, type ReadTree, readTree } from '../../../shared/workspace/index.ts';
 import { gitOk } from '../../../shared/workspace/repository/git.ts';
 import { appliesMigrations, projectJob } from '../checks/io/index.ts';
-import { findTask } from '../delivery/reply-to-task.ts';
 import type { RunView } from '../types.ts';
-import { taskContent } from '../verdict/core/task-content.ts';
 import { detectIn, HOW_TO_SET, type ServerCommand } from './detect-command.ts';
 import { detectServers, type PreviewProcess, type Step } from './detect-processes.ts';
+import { previewedChange } from './previewed-change.ts';
 import { workspaceBuilds } from './workspace-builds.ts';
 
 interface ProcessSettings {
@@ -60,8 +59,12 @@ export async function planPreview(
   settings: PreviewSettings,
 ): Promise<PreviewPlan> {
   const { spec } = view.run;
-  const task = findTask(view, taskId);
-  const commit = shownCommit(view, task);
+  const { task, commit } = previewedChange(view, taskId);
+  if (commit === undefined) {
+    const what = `task ${task.spec.id} has no ready or held change to preview`;
+    throw new ProblemError({ kind: 'refused', what, ...nextStep('show-run', spec.run) });
+  }
+
   const tree = await readTree(io, repository, commit);
   const changedFiles = async (): Promise<string[]> => {
     const listing = ['diff-tree', '-r', '-z', '--name-only', '--no-commit-id', commit];
@@ -103,20 +106,6 @@ export async function planPreview(
 /** An application on a half-migrated database would misrepresent the change. */
 function withRequiredMigrations(job: work.CheckJob): work.CheckJob {
   return { ...job, before: job.before.map((step) => (appliesMigrations(step.command) ? { ...step, isRequired: true } : step)) };
-}
-
-function shownCommit({ run }: RunView, task: work.TaskRecord): string {
-  if (task.state === 'landed') return task.commit ?? run.tip;
-  const { id } = task.spec;
-  const commit = task.state === 'held' ? taskContent(task)?.commit : undefined;
-  if (commit === undefined) {
-    throw new ProblemError({
-      kind: 'refused',
-      what: `task ${id} has no ready or held change to preview`,
-      ...nextStep('show-run', run.spec.run),
-    });
-  }
-  return commit;
 }
 
 /** Several servers take their usual ports, where they expect each other. Of two with the same, the second takes the next. */

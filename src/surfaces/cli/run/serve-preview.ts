@@ -13,22 +13,28 @@ export async function servePreview(flags: Parsed, surface: Surface): Promise<Exi
   const { runs, run, task } = await chosenTask('open', flags, surface);
   // Unreviewed code must not control the terminal.
   const log = (text: string): void => surface.stderr.write(stripVTControlCharacters(text).replaceAll(/[^\P{Cc}\n\t]/gu, ''));
-  const preview = await previewTask(runs, run, task, log);
-  surface.onSignal(() => preview.stop());
-  const { commit, command } = preview;
-  log(`skein: starting ${clean(command)}\n`);
-
-  const url = await preview.url;
-  if (url !== null) {
-    const json = wantsJson(surface, flags.on('json'));
+  const json = wantsJson(surface, flags.on('json'));
+  let hasServed = false;
+  const announce = (commit: string, command: string, url: string): void => {
+    // Piped output is one document.
+    if (hasServed && json) return log(`skein: the preview is now at ${url}\n`);
+    hasServed = true;
     emit(surface, json, { schema: 'skein.preview.v1', run, task, commit, command, url }, (style) => [
       style.paint('strong', url),
       style.paint('dim', 'open this URL in a browser on this machine. Press Ctrl-C to stop'),
     ]);
-  }
+  };
+  const preview = await previewTask(runs, run, task, {
+    log,
+    onStart({ commit, command, url }) {
+      log(`skein: starting ${clean(command)}\n`);
+      void url.then((address) => address !== null && announce(commit, command, address));
+    },
+  });
+  surface.onSignal(() => preview.stop());
 
   const { reason, detail } = await preview.ended;
-  if (url === null) {
+  if (!hasServed) {
     const next = reason === 'failed' ? 'read the log above; `preview:` in skein.yaml sets another command' : '';
     throw new ProblemError({
       kind: reason === 'halted' ? 'policy' : 'refused',

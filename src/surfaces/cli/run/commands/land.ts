@@ -4,7 +4,6 @@
  */
 import { plural } from '../../../../core/kernel/plural.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
-import { countUnfinished } from '../../../../features/run/task-rounds.ts';
 import { listTasks } from '../../../../operations/repo/open.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
@@ -18,7 +17,7 @@ import { clean, table, wrap } from '../../../shared/terminal.ts';
 
 export async function landCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const runs = unwrap(await surface.openRuns(surface.cwd));
-  const { run, ids } = await tasksToDeliver(runs, flags, surface);
+  const { run, ids, isRunNamed } = await tasksToDeliver(runs, flags, surface);
   const dryRun = flags.on('dry-run');
   const expectedPlan = flags.text('plan');
   const message = flags.text('message');
@@ -29,6 +28,7 @@ export async function landCommand(flags: Parsed, surface: Surface): Promise<Repl
   const others = elsewhere.map(({ task }) => task);
   const landed = await runs.land(run, ids, {
     ...(await conflictResolutionOptions(flags, surface, runs.repository)),
+    withNeeds: flags.on('with-needs') || !isRunNamed,
     hooks: !flags.on('no-verify'),
     ...(message === null ? {} : { message }),
     ...(dryRun ? { dryRun } : {}),
@@ -39,9 +39,11 @@ export async function landCommand(flags: Parsed, surface: Surface): Promise<Repl
     const details = [...landed.problem.details, ...elsewhere.map((one) => `ready in run ${one.run}: ${one.task}`)];
     throw new ProblemError({ ...landed.problem, details, next: `skein land ${shellWord(elsewhere[0].task)}` });
   }
-  const { branch, how, from, to, tasks, verdicts, notes = [], plan, combined } = unwrap(landed);
+  const { branch, how, from, to, tasks, leftOut, verdicts, notes = [], plan, combined } = unwrap(landed);
   const read = await runs.read(run);
-  const unfinished = ids.length === 0 && read.ok ? countUnfinished(read.value.view.tasks) : 0;
+  const withheld = leftOut.filter(({ reason }) => reason !== 'unfinished');
+  const unfinished = leftOut.length - withheld.length;
+  const exactIds = ids.length === 0 ? [] : [...new Set([...ids, ...tasks])];
   const document = {
     schema: 'skein.land.v1',
     run,
@@ -50,6 +52,7 @@ export async function landCommand(flags: Parsed, surface: Surface): Promise<Repl
     from,
     to,
     tasks,
+    leftOut,
     verdicts: verdicts.map(verdictDocument),
     notes,
     ...(combined && { combined }),
@@ -66,7 +69,7 @@ export async function landCommand(flags: Parsed, surface: Surface): Promise<Repl
           ? `already contains these changes, at ${to.slice(0, 9)}`
           : `${from.slice(0, 9)}..${to.slice(0, 9)} (${how})`;
       const last = dryRun
-        ? `nothing has moved; to land exactly ${tasks.join(', ')}: skein land ${[run, ...ids.map(shellWord)].join(' ')} --plan ${plan}`
+        ? `nothing has moved; to land exactly ${tasks.join(', ')}: skein land ${[run, ...exactIds.map(shellWord)].join(' ')} --plan ${plan}`
         : `to undo: ${undoCommand(name, from)}`;
       return [
         `${style.paint('strong', name)}  ${move}  ${style.paint('dim', plural(tasks.length, 'task'))}`,
@@ -77,6 +80,7 @@ export async function landCommand(flags: Parsed, surface: Surface): Promise<Repl
           [2],
         ),
         ...notes.map((note) => clean(note)),
+        ...withheld.flatMap(({ task, detail }) => wrap(style, clean(`left out ${task}: ${detail}`), 0)),
         ...(unfinished === 0 ? [] : [`not included: ${plural(unfinished, 'unfinished task')}; see skein status ${run}`]),
         ...(others.length === 0
           ? []

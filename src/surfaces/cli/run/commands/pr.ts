@@ -15,7 +15,7 @@ const PRINTED: PullRequest = { published: false, why: '--print', commands: [] };
 
 export async function prCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const runs = unwrap(await surface.openRuns(surface.cwd));
-  const { run, ids: tasks } = await tasksToDeliver(runs, flags, surface, false);
+  const { run, ids: tasks } = await tasksToDeliver(runs, flags, surface);
   const { view } = unwrap(await runs.read(run));
   if (view.run.landed === 0) {
     throw new ProblemError({

@@ -8,8 +8,6 @@
 import { randomUUID } from 'node:crypto';
 import type { Static } from 'typebox';
 import { Type } from '../../../../core/protocol/index.ts';
-import { withRelatedTasks } from '../../../../features/run/delivery/task-selection.ts';
-import { countUnfinished } from '../../../../features/run/task-rounds.ts';
 import { taskLabel } from '../../../shared/task-evidence.ts';
 import type { ApiContext } from '../../context.ts';
 import { runDetached } from '../../detached-commands.ts';
@@ -27,7 +25,16 @@ const TaskState = Type.Object({ id: Text, state: Text, detail: Text }, { title: 
 export const Edited = Type.Object({ run: Text, task: TaskState }, { title: 'EditedTask' });
 /** The fields that describe a landing: `branch` moves `from` one commit `to` another, and `how` names the method. */
 const OnlyTask = Type.Optional(Type.String({ description: 'Only this task, with its follow-ups and the tasks that it needs' }));
-const LANDING = { branch: Text, how: Text, from: Text, to: Text, tasks: Texts, notes: Texts };
+const LeftOut = Type.Object(
+  {
+    task: Text,
+    title: Text,
+    reason: Type.Enum(['dismissed', 'correction-pending', 'not-corrected', 'needs-left-out', 'unfinished']),
+    detail: Type.String({ description: 'The reason in words' }),
+  },
+  { title: 'LeftOutTask' },
+);
+const LANDING = { branch: Text, how: Text, from: Text, to: Text, tasks: Texts, leftOut: Type.Array(LeftOut), notes: Texts };
 const Landed = Type.Object({ ...LANDING, verdicts: Verdicts }, { title: 'LandedRun' });
 
 function decisionRoute(decision: 'approve' | 'reject', summary: string): Route {
@@ -66,11 +73,6 @@ export async function findRepliedTask(context: ApiContext, run: string, id: stri
   const { tasks } = (await findRun(context, run)).view;
   const found = tasks.findLast(({ messages = [] }) => messages.some((message) => message.id === id));
   return found && { run, task: { id: found.spec.id, state: found.state, detail: found.detail } };
-}
-
-/** The tasks that land together with `task`. Without one it is empty, which means the whole run. */
-async function tasksToLand(context: ApiContext, run: string, task: string | undefined): Promise<string[]> {
-  return task === undefined ? [] : withRelatedTasks((await findTask(context, { run, task })).view, [task]);
 }
 
 export const RUN_ACTION_ROUTES: readonly Route[] = [
@@ -175,18 +177,20 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
       { title: 'LandingPlan' },
     ),
     async handle({ context, params: { run }, query }) {
-      const { fleet: runs } = await findRun(context, run);
-      const named = await tasksToLand(context, run, query.task);
+      const { task: only } = query;
+      const { fleet: runs } = await (only === undefined ? findRun(context, run) : findTask(context, { run, task: only }));
+      const options = { dryRun: true, withNeeds: true, plansResolution: query.resolve === true };
       const {
         branch,
         how,
         from,
         to,
         tasks,
+        leftOut,
         notes = [],
         plan = null,
         conflicts,
-      } = unwrap(await runs.land(run, named, { dryRun: true, plansResolution: query.resolve === true }));
+      } = unwrap(await runs.land(run, only === undefined ? [] : [only], options));
       // Read the run and its branch after the plan, which may include a commit that is only a moment old.
       const { view } = await findRun(context, run);
       (await deliveryReader(context)).refresh();
@@ -204,8 +208,8 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
           place: places.placeOf(task),
         };
       });
-      const unfinished = named.length > 0 ? 0 : countUnfinished(view.tasks);
-      return { branch, how, from, to, tasks, notes, plan, unfinished, changes, ...(conflicts && { conflicts }) };
+      const unfinished = leftOut.filter(({ reason }) => reason === 'unfinished').length;
+      return { branch, how, from, to, tasks, leftOut, notes, plan, unfinished, changes, ...(conflicts && { conflicts }) };
     },
   }),
   route({
@@ -218,13 +222,14 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
     body: Type.Object({ plan: Type.String({ pattern: '^[0-9a-f]{16}$' }), task: OnlyTask }, closed),
     response: Landed,
     async handle({ context, person, params: { run }, body }) {
-      await findRun(context, run);
-      const args = ['land', `--plan=${body.plan}`, '--', run, ...(await tasksToLand(context, run, body.task))];
+      const { plan, task } = body;
+      await (task === undefined ? findRun(context, run) : findTask(context, { run, task }));
+      const args = ['land', `--plan=${plan}`, '--with-needs', '--', run, ...(task === undefined ? [] : [task])];
       const landed = await TASKS.change(context, () => context.command<Static<typeof Landed>>(person, args));
       // The checked-out branch has moved, so the cached state of what has reached it is stale.
       (await deliveryReader(context)).refresh();
-      const { branch, how, from, to, tasks, notes, verdicts } = landed;
-      return { branch, how, from, to, tasks, notes, verdicts };
+      const { branch, how, from, to, tasks, leftOut, notes, verdicts } = landed;
+      return { branch, how, from, to, tasks, leftOut, notes, verdicts };
     },
   }),
 ];

@@ -1,8 +1,7 @@
 /** The routes that start, show and stop the preview of a task. A preview lives in this server's process, and ends with it. */
 import type { Static } from 'typebox';
 import { Type } from '../../../../core/protocol/index.ts';
-import type { Preview } from '../../../../features/run/index.ts';
-import { previewTask, type Runs } from '../../../../operations/repo/index.ts';
+import { previewTask, type Runs, type TaskPreview as Preview } from '../../../../operations/repo/index.ts';
 import type { ApiContext } from '../../context.ts';
 import { type Route, route } from '../../route.ts';
 import { findTask, TASK_PARAMS } from './runs-data.ts';
@@ -17,7 +16,7 @@ const TaskPreview = Type.Object(
     url: Type.Union([Text, Type.Null()], { description: "Set while it is ready. It works only on the server's machine" }),
     commit: Text,
     command: Text,
-    detail: Type.String({ description: 'Why it ended' }),
+    detail: Type.String({ description: "Why it ended, or that it is not the task's current change" }),
     log: Type.String({ description: `The last ${LOG_CHARS_MAX} characters of its output` }),
     isLogCut: Type.Boolean(),
   },
@@ -27,6 +26,7 @@ type Status = Static<typeof TaskPreview>;
 type Names = Readonly<Record<'run' | 'task', string>>;
 
 const NONE: Status = { state: 'none', url: null, commit: '', command: '', detail: '', log: '', isLogCut: false };
+const SENT_BACK = 'This is the change from before the last reply or rejection. The preview restarts with the next one.';
 // The URL lets its holder use the application, so even reading needs the role.
 const COMMON = { role: 'operator', params: Type.Object(TASK_PARAMS), response: TaskPreview } as const;
 
@@ -79,8 +79,15 @@ class Previews {
   /** Those of the running previews and of the last that ended, oldest first. */
   readonly #statuses = new Map<string, Status>();
 
-  status(names: Names): Status {
-    return this.#statuses.get(keyOf(names)) ?? NONE;
+  async status(names: Names): Promise<Status> {
+    const key = keyOf(names);
+    // A page may show a new change before the preview's own check has found it.
+    const standing = this.#statuses.has(key)
+      ? await (await this.#running.get(key)?.catch(() => undefined))?.refresh()
+      : undefined;
+    const status = this.#statuses.get(key) ?? NONE;
+    if (standing === 'replaced' && this.#running.has(key)) return { ...status, state: 'starting', url: null, commit: '' };
+    return standing === 'sent-back' && status.detail === '' ? { ...status, detail: SENT_BACK } : status;
   }
 
   async start(runs: Runs, names: Names): Promise<void> {
@@ -104,7 +111,13 @@ class Previews {
       status.isLogCut ||= status.log.length + text.length > LOG_CHARS_MAX;
       status.log = (status.log + text).slice(-LOG_CHARS_MAX);
     };
-    const preview = await previewTask(runs, names.run, names.task, log).catch((error: unknown) => {
+    const preview = await previewTask(runs, names.run, names.task, {
+      log,
+      onStart({ commit, command, url }) {
+        Object.assign(status, { state: 'starting', url: null, commit, command });
+        void url.then((address) => address !== null && Object.assign(status, { state: 'ready', url: address }));
+      },
+    }).catch((error: unknown) => {
       this.#running.delete(key);
       throw error;
     });
@@ -112,9 +125,8 @@ class Previews {
     this.#statuses.delete(key);
     const ended = [...this.#statuses.keys()].filter((other) => !this.#running.has(other));
     for (const old of ended.slice(0, -ENDED_MAX)) this.#statuses.delete(old);
-    this.#statuses.set(key, Object.assign(status, { commit: preview.commit, command: preview.command }));
+    this.#statuses.set(key, status);
 
-    void preview.url.then((url) => url !== null && Object.assign(status, { state: 'ready', url }));
     void preview.ended.then(({ reason, detail }) => {
       this.#running.delete(key);
       return Object.assign(status, { state: reason, url: null, detail });

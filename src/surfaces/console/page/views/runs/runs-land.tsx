@@ -61,9 +61,18 @@ export function Land(props: {
 function LandingPlan({ run, task: only }: { readonly run: string; readonly task: string | undefined }): View {
   const runBranch = `skein/${run}`;
   const found = useData(endpoint('/runs/{run}/landing', { run, task: only, resolve: true }));
-  const show = ({ plan, branch, how, from, to, changes: rounds, notes, unfinished, conflicts }: Schema<'LandingPlan'>): View => {
+  const show = ({ plan, branch, how, from, to, changes: rounds, leftOut, notes, conflicts }: Schema<'LandingPlan'>): View => {
     const yours = <code>{escapeInvisible(branch)}</code>;
-    if (plan === null) return <p>{yours} already contains these changes.</p>;
+    if (plan === null) {
+      return (
+        <>
+          <p>
+            {yours} already contains {leftOut.length === 0 ? 'these changes' : 'every change that can land'}.
+          </p>
+          <LeftOut tasks={leftOut} />
+        </>
+      );
+    }
     // A task's last round has the evidence for all of them.
     const changes = [...Map.groupBy(rounds, ({ task, follows }) => follows ?? task)].map(([task, own]) => ({
       ...own.at(-1)!,
@@ -82,7 +91,6 @@ function LandingPlan({ run, task: only }: { readonly run: string; readonly task:
           ({how})
         </>
       ),
-      'Left out': unfinished > 0 && plural(unfinished, 'unfinished task'),
     };
     return (
       <>
@@ -116,6 +124,7 @@ function LandingPlan({ run, task: only }: { readonly run: string; readonly task:
             </li>
           ))}
         </ul>
+        <LeftOut tasks={leftOut} />
         {how === 'rebase' && unproven < changes.length && (
           <Notice tone="busy">
             After the rebase of <code>{runBranch}</code> onto {yours}, a change keeps its label only if its tests still pass.
@@ -130,4 +139,23 @@ function LandingPlan({ run, task: only }: { readonly run: string; readonly task:
     );
   };
   return <Load of={found}>{show}</Load>;
+}
+
+function LeftOut({ tasks }: { readonly tasks: readonly Schema<'LeftOutTask'>[] }): View | null {
+  if (tasks.length === 0) return null;
+  return (
+    <>
+      <b>Left out</b>
+      <ul class="land-changes" aria-label="Left out" tabindex={0}>
+        {tasks.map(({ task, title, detail }) => (
+          <li>
+            <div>
+              {escapeInvisible(title)} <code class="dim">{task}</code>
+              <div class="dim">{escapeInvisible(detail)}</div>
+            </div>
+          </li>
+        ))}
+      </ul>
+    </>
+  );
 }

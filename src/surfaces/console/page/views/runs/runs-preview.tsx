@@ -50,9 +50,11 @@ export function PreviewPanel(props: Props): View | null {
         </p>
       )}
       {detail !== '' && state !== 'stopped' && <p class="runs-text">{escapeInvisible(detail)}</p>}
-      <p class="runs-text dim">
-        <code>{escapeInvisible(command)}</code> at <code>{commit.slice(0, 7)}</code>
-      </p>
+      {commit !== '' && (
+        <p class="runs-text dim">
+          <code>{escapeInvisible(command)}</code> at <code>{commit.slice(0, 7)}</code>
+        </p>
+      )}
       <Log {...preview} />
     </Panel>
   );
