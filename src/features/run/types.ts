@@ -455,6 +455,8 @@ export interface Prepared {
   readonly notes: readonly string[];
   /** Why `Runs.start` would refuse this run: the machine lacks the full sandbox. It also appears in `notes`. */
   readonly refusal?: Problem;
+  /** Set if `Runs.start` would refuse this run because a cost limit cannot pay for one attempt. It also appears in `notes`. */
+  readonly costRefusal?: Problem;
   /** Detected checks that cannot run, each with its cause and remedy. They also appear in `notes`. */
   readonly unavailable: readonly { readonly check: string; readonly cause: string; readonly todo: string }[];
 }
@@ -467,6 +469,10 @@ export interface ReviewDecision extends ResolveOptions {
   readonly decision: 'approve' | 'reject';
   /** Required for a rejection: the next attempt receives it. */
   readonly comment?: string;
+  /**
+   * Receives the run if a rejection has resumed it. `review` then resolves at once, and not when that session has ended.
+   */
+  readonly onResume?: (run: LiveRun) => void;
   /** The commit that was reviewed, or at least its first 7 digits. The decision fails if a different change is held. */
   readonly change?: string;
   /** The person, as the ledger records them. Default: the name that git would commit under. */

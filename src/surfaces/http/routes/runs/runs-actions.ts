@@ -7,6 +7,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import type { Static } from 'typebox';
+import type { work } from '../../../../core/contracts/index.ts';
 import { Type } from '../../../../core/protocol/index.ts';
 import { taskLabel } from '../../../shared/task-evidence.ts';
 import type { ApiContext } from '../../context.ts';
@@ -57,15 +58,33 @@ function decisionRoute(decision: 'approve' | 'reject', summary: string): Route {
     ),
     response: Type.Object({ ...Edited.properties, decision: Text, next: Texts }),
     async handle({ context, person, params, body }) {
-      await findTask(context, params);
+      const { task: held } = await findTask(context, params);
       const { run } = params;
       const message = (body.comment ?? '').trim() === '' ? [] : [`--message=${body.comment}`];
       const args = [decision, '--local', `--change=${body.change}`, ...message, '--', run, params.task];
+      if (decision === 'reject') {
+        // If the run has ended, the command resumes it, as for a reply.
+        return runDetached(context, { person, args, effect: () => findRejection(context, run, held, body.comment ?? '') });
+      }
       const { tasks, next } = await context.command<{ tasks: Static<typeof TaskState>[]; next: string[] }>(person, args);
       const { id, state, detail } = tasks[0]!;
       return { run, decision, task: { id, state, detail }, next };
     },
   });
+}
+
+/** The response to a rejection, once the run has recorded it. `held` is the task before the request. */
+async function findRejection(context: ApiContext, run: string, held: work.TaskRecord, comment: string) {
+  const { view, live, task } = await findTask(context, { run, task: held.spec.id });
+  const attempt = task.attempts.find(({ fence }) => held.state === 'held' && fence === held.attempts.at(-1)?.fence);
+  const isRejected = attempt?.violations.some(
+    ({ rule, detail }) => rule === 'rejected-in-review' && comment.toWellFormed().startsWith(detail),
+  );
+  if (isRejected !== true) return undefined;
+
+  const isWaiting = task.state === 'ready' && (!live || view.run.phase === 'draining');
+  const next = [`skein ${isWaiting ? 'resume' : 'status'} ${run}`];
+  return { run, decision: 'reject', task: { id: task.spec.id, state: task.state, detail: task.detail }, next };
 }
 
 /** The task that has received the reply with this id, or undefined if none has yet. */
@@ -77,7 +96,10 @@ export async function findRepliedTask(context: ApiContext, run: string, id: stri
 
 export const RUN_ACTION_ROUTES: readonly Route[] = [
   decisionRoute('approve', 'Approve a held change. It is checked again, and is ready if the state is `landed`'),
-  decisionRoute('reject', "Reject a held change. The task's next attempt receives the comment"),
+  decisionRoute(
+    'reject',
+    "Reject a held change, and start the task's next attempt with the comment. A run that has ended continues",
+  ),
   route({
     id: 'addTask',
     method: 'POST',

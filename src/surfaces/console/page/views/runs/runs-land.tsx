@@ -15,6 +15,7 @@ import {
 } from '../../ui.ts';
 import { CutShortRun } from './runs-continue.tsx';
 import { labelBadge, uncheckedList } from './runs-evidence.tsx';
+import { useHaltReason } from './runs-halted.tsx';
 
 /** With `task`, it lands only that task, with its follow-ups and the tasks that it needs. */
 export function Land(props: {
@@ -24,6 +25,7 @@ export function Land(props: {
   readonly disabled?: string | false;
 }): View {
   const { run, task, isReady, disabled } = props;
+  const haltReason = useHaltReason(run);
   const land = async (_: string, { plan }: Readonly<Record<string, string>>): Promise<Schema<'LandedRun'>> => {
     if (plan === undefined) {
       throw new Error('Nothing has landed: the plan had not loaded, or has no changes. Read it, and try again.');
@@ -46,7 +48,7 @@ export function Land(props: {
       label="Land…"
       role="approver"
       kind={isReady ? 'primary' : undefined}
-      disabled={disabled}
+      disabled={haltReason || disabled}
       confirm={confirm}
       run={land}
       done={result}

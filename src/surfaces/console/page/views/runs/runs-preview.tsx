@@ -16,6 +16,7 @@ import {
   useRef,
   type View,
 } from '../../ui.ts';
+import { useHaltReason } from './runs-halted.tsx';
 
 interface Props {
   readonly run: string;
@@ -29,12 +30,15 @@ const FOLLOW_PIXELS = 20;
 
 export function PreviewButton({ run, task }: Props): View | null {
   const names = { run, task: task.rounds[0]! };
+  const haltReason = useHaltReason(run);
   const state = usePreview({ run, task })?.state;
   if (state === 'starting' || state === 'ready') {
     return <Action label="Stop preview" role="operator" run={() => post('/runs/{run}/tasks/{task}/preview/stop', names)} />;
   }
   if (task.state !== 'landed' && task.state !== 'held') return null;
-  return <Action label="Preview" role="operator" run={() => post('/runs/{run}/tasks/{task}/preview', names)} />;
+  return (
+    <Action label="Preview" role="operator" disabled={haltReason} run={() => post('/runs/{run}/tasks/{task}/preview', names)} />
+  );
 }
 
 export function PreviewPanel(props: Props): View | null {
