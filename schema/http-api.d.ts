@@ -3912,7 +3912,7 @@ export interface components {
          */
         readonly NextStep: {
             /** @enum {string} */
-            readonly action: "list-runs" | "start-run" | "show-run" | "resume-run" | "review" | "reply" | "land" | "lift-halt" | "show-dead-letters" | "try-again" | "sign-in" | "correct-input";
+            readonly action: "list-runs" | "start-run" | "show-run" | "resume-run" | "review" | "reply" | "land" | "lift-halt" | "show-dead-letters" | "try-again" | "raise-limit" | "sign-in" | "correct-input";
             readonly run?: string;
             readonly task?: string;
         };

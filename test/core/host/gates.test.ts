@@ -170,7 +170,7 @@ describe('a retried dead letter', () => {
     gate.verdict = () => 'allow';
     retry(world, b, letter!.key);
     world.pass(20);
-    expect(b.letters()[0]!.triesTotal).toBe(3);
+    expect(b.letters()).toEqual([letter]);
     expect(b.handled).toEqual([]);
     gate.policy = 'p1';
     b.crash(1);

@@ -83,17 +83,10 @@ it.skipIf(noChromium)(
     await ui.see('the courier is down', '.view');
     await ui.shot('errors-halt');
 
-    // This problem comes from the command line's process.
-    await ui.goto('/runs/new');
-    await ui.page.getByLabel('Task; its first line').fill('Write notes');
-    await ui.page.getByRole('checkbox', { name: 'script' }).check();
-    await ui.press('Show plan');
-    await ui.page
-      .locator('.failure')
-      .or(ui.page.getByRole('button', { name: 'Start 1 task' }))
-      .waitFor();
-    if ((await ui.page.locator('.failure').count()) === 0) await ui.press('Start 1 task');
-    await failure(/HALTED.*Lift the halt/s);
+    // The next step also arrives from a command that the server runs as a process.
+    const choice = { task: 'Write notes', agents: ['script'] };
+    const { plan } = (await api.post('/run-plans', choice)).body;
+    expect((await api.post('/runs', { ...choice, plan })).body).toMatchObject({ code: 'policy', step: { action: 'lift-halt' } });
   },
 );
 

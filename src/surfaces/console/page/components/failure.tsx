@@ -73,7 +73,7 @@ function renderNext({ step, next = '' }: Problem): View | null {
   if (!text.startsWith('skein ')) return text === '' ? null : <span>{text}</span>;
   return (
     <span>
-      In a terminal on the server's machine, run <code>{text}</code>
+      In a terminal, run <code>{text}</code>
     </span>
   );
 }
