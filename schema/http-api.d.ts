@@ -829,6 +829,74 @@ export interface paths {
         readonly patch?: never;
         readonly trace?: never;
     };
+    readonly "/api/v1/fleets/{fleet}/schedules": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** List or search the schedules of a running or stopped fleet: its own, and then each user's */
+        readonly get: operations["listSchedules"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/schedules/pause": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Pause a schedule, also during a halt or while the fleet is stopped */
+        readonly post: operations["pauseSchedule"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/schedules/resume": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Continue a paused schedule from the present */
+        readonly post: operations["resumeSchedule"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/schedules/delete": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Delete a schedule, unless the fleet's code defines it */
+        readonly post: operations["deleteSchedule"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
     readonly "/api/v1/fleets/{fleet}/users": {
         readonly parameters: {
             readonly query?: never;
@@ -2660,6 +2728,15 @@ export interface components {
                 readonly capability: string;
             }[];
         };
+        readonly DeleteScheduleRequest: {
+            readonly name: string;
+            /** @description The end user whose schedule it is. Default: the fleet's own */
+            readonly user?: string;
+        };
+        readonly DeleteScheduleResponse: {
+            /** @description As it is now. Null after a deletion */
+            readonly schedule: components["schemas"]["FleetSchedule"] | null;
+        };
         readonly DescribeMessageResponse: {
             readonly id: string;
             /** @description The id that its sender chose */
@@ -2752,6 +2829,16 @@ export interface components {
             readonly user: string;
             /** @description Their data in plain sections, to hand to the user */
             readonly report?: {
+                readonly schedules?: readonly ({
+                    readonly name: string;
+                } & {
+                    readonly [key: string]: unknown;
+                })[];
+                readonly spending: {
+                    readonly tokens: number;
+                    readonly usd: number;
+                };
+            } & {
                 readonly [key: string]: unknown;
             };
             readonly messages: readonly unknown[];
@@ -2952,6 +3039,7 @@ export interface components {
             readonly type: string;
             readonly paused: boolean;
             readonly nextAt: number | null;
+            /** @description Whether the fleet's code defines it, so that it cannot be deleted */
             readonly defined: boolean;
         };
         /** FleetSeries */
@@ -3024,6 +3112,8 @@ export interface components {
             readonly journaled: number;
             readonly entries: number;
             readonly memories: number;
+            /** @description The names of their schedules, which are deleted */
+            readonly schedules: readonly string[];
             /** @description The ids of the common memories that their messages wrote, and that remain */
             readonly commonMemories: readonly string[];
             /** @description The other fleets that their messages called, with the same counts */
@@ -3634,6 +3724,13 @@ export interface components {
             readonly items: readonly components["schemas"]["RunRow"][];
             readonly next: string | null;
         };
+        readonly ListSchedulesResponse: {
+            readonly items: readonly components["schemas"]["FleetSchedule"][];
+            readonly next: string | null;
+            readonly total: number;
+            /** @description What is missing from this answer, in sentences */
+            readonly notes: readonly string[];
+        };
         readonly ListTasksResponse: {
             readonly items: readonly components["schemas"]["TaskRow"][];
             readonly next: string | null;
@@ -3916,6 +4013,15 @@ export interface components {
             readonly run?: string;
             readonly task?: string;
         };
+        readonly PauseScheduleRequest: {
+            readonly name: string;
+            /** @description The end user whose schedule it is. Default: the fleet's own */
+            readonly user?: string;
+        };
+        readonly PauseScheduleResponse: {
+            /** @description As it is now. Null after a deletion */
+            readonly schedule: components["schemas"]["FleetSchedule"] | null;
+        };
         /** Picture */
         readonly Picture: {
             readonly check: string;
@@ -4067,6 +4173,15 @@ export interface components {
             readonly session: number;
             /** @description The budget of the whole run in millionths of a USD; at most `costMax` of `/run-options` */
             readonly costMax?: number;
+        };
+        readonly ResumeScheduleRequest: {
+            readonly name: string;
+            /** @description The end user whose schedule it is. Default: the fleet's own */
+            readonly user?: string;
+        };
+        readonly ResumeScheduleResponse: {
+            /** @description As it is now. Null after a deletion */
+            readonly schedule: components["schemas"]["FleetSchedule"] | null;
         };
         /** ResumedRun */
         readonly ResumedRun: {
@@ -6241,6 +6356,115 @@ export interface operations {
                 };
                 content: {
                     readonly "text/event-stream": string;
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly listSchedules: {
+        readonly parameters: {
+            readonly query?: {
+                readonly cursor?: string;
+                readonly limit?: number;
+                readonly q?: string;
+                readonly user?: string;
+            };
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ListSchedulesResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly pauseSchedule: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["PauseScheduleRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["PauseScheduleResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly resumeSchedule: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["ResumeScheduleRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ResumeScheduleResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly deleteSchedule: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["DeleteScheduleRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["DeleteScheduleResponse"];
                 };
             };
             readonly default: components["responses"]["Problem"];

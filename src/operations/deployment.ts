@@ -5,7 +5,14 @@
  * A method rejects with `ProblemError` for an expected failure, and with `SkeinError` if the storage cannot be reached.
  */
 import type { HaltAuthority } from '../core/protocol/index.ts';
-import type { ClusterClient, FleetOverview, FleetSource, FleetVitals, StoredOutline } from '../features/fleet/index.ts';
+import type {
+  ActionRequest,
+  ClusterClient,
+  FleetOverview,
+  FleetSource,
+  FleetVitals,
+  StoredOutline,
+} from '../features/fleet/index.ts';
 import type { CanaryDecisionEffect, FlowSnapshot } from '../features/fleet/engine/index.ts';
 import type { HaltRequest, HaltRow, OperatorsReport, Outcome, PolicyFiles, Problem } from '../platform/index.ts';
 import type { RecordedDecision, ResumeReport } from '../platform/index.ts';
@@ -147,6 +154,8 @@ export interface StoredFleet {
   readonly outline: StoredOutline;
   overview(): Promise<FleetOverview>;
   vitals(isRunning: boolean): Promise<FleetVitals>;
+  /** Pauses, resumes or deletes a schedule: through the fleet if it runs, and otherwise in its store. */
+  changeSchedule(request: ActionRequest): Promise<unknown>;
 }
 
 export interface StoredPolicy {

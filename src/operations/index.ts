@@ -47,6 +47,7 @@ export { chooseMemory, writeDestination, findScope, isFleetMemory, isServed, lea
 export { memoryFailure, selectMemories, expandScopeName } from './memory/targets.ts';
 export { namesMesh } from './mesh-targets.ts';
 export { readReadiness, scrapeMetrics } from './monitoring.ts';
+export { changeSchedule, listSchedules } from './schedules.ts';
 export { Resources } from './resources.ts';
 export {
   chosenRun,

@@ -1,6 +1,7 @@
-// The inbox and halts of a three-node cluster, from a console that has only the addresses of PostgreSQL and NATS.
+// The inbox, halts and schedules of a three-node cluster, from a console that has only the addresses of PostgreSQL and NATS.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { noChromium, openConsole } from '../surfaces/console/harness.ts';
+import { operateSchedules } from '../surfaces/console/schedules-journey.ts';
 import { startApi } from '../surfaces/http/fixture.ts';
 import { holdToHalt, itemsOf, letterPath, Order, till } from '../surfaces/http/inbox-fixture.ts';
 import { hasCluster, useCluster } from './cluster.ts';
@@ -64,6 +65,12 @@ describe.skipIf(!hasCluster || noChromium)('with PostgreSQL, NATS and Chromium, 
     await ui.page.waitForSelector('.halted', { state: 'detached' });
     await nodes[1].send(Order, { cents: 1, note: 'after' });
     await expect.poll(() => state.handled).toEqual(['after']);
+  });
+
+  it('pages, searches, pauses and deletes the schedules of all partitions', { timeout: 200_000 }, async () => {
+    const schedule = (name) => ({ name, cron: '0 0 1 1 *', contract: Order, data: { cents: 1, note: name } });
+    await operateSchedules({ ui, app: nodes[2], fleet: 'till', schedule });
+    await ui.goto('/inbox');
   });
 
   it('lists a node that does not answer as silent, and as an alert', async () => {

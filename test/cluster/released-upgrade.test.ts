@@ -48,7 +48,10 @@ const SHARD_FLEET = `import { agent, defineContract, fleet, person, Type } from 
   import { shard } from 'skein/shards';
   export const Switch = defineContract('switch', Type.Object({}));
   const planner = shard('planner', { offers: [defineContract('plan', Type.Object({}))] }, () => ({}));
-  export default fleet({ name: 'shop', agents: [planner, person('duty'), agent('gateway', { actions: [Switch] }, { commit() {} })] });`;
+  export const yearly = { cron: '0 0 1 1 *', contract: defineContract('audit', Type.Null()), data: null };
+  const auditor = agent('auditor', { inputs: [yearly.contract] }, () => {});
+  const agents = [planner, person('duty'), agent('gateway', { actions: [Switch] }, { commit() {} }), auditor];
+  export default fleet({ name: 'shop', agents, schedules: [{ ...yearly, name: 'defined' }] });`;
 
 const MEMBER = `import { connectMember } from 'skein/member';
   const [name, token, ...url] = process.argv.slice(2);
@@ -111,7 +114,7 @@ describe.skipIf(!hasCluster || released === undefined)('with SKEIN_TEST_RELEASED
     const cluster = await servers.create({ partitions: 2, leaseMs: 20_000 });
     const cli = [linkRelease(cluster)];
     const earlier = await cluster.up(cluster.write('old/fleet.mjs', SHARD_FLEET), { node: 'a', cli });
-    const { default: definition, Switch } = await import(cluster.write('fleet.mjs', SHARD_FLEET));
+    const { default: definition, Switch, yearly } = await import(cluster.write('fleet.mjs', SHARD_FLEET));
     const app = await cluster.open(definition, { node: 'b' });
     await cluster.balanced(2);
     const retire = () => cluster.skein(['shards', 'retire', 'planner', '--store', cluster.store, '--nats', cluster.nats]);
@@ -121,12 +124,19 @@ describe.skipIf(!hasCluster || released === undefined)('with SKEIN_TEST_RELEASED
       () => app.mesh.act(Switch, {}, { weight: 1 }),
       () => app.mesh.exclude('A', 'plan'),
       () => app.mesh.calibrate(),
+      () => app.pauseSchedule('defined'),
       () => app.mesh.setOnCall('duty', { hours: '9-17', timeZone: 'UTC' }),
     ];
 
     for (const request of requests) await expect(request()).rejects.toThrow('the node a would ignore');
     const refused = await retire();
     expect(refused.stdout + refused.stderr).toContain('the node a would ignore');
+    // Schedules that are set at run time can still be paused, whichever node has them.
+    for (const name of ['a', 'b', 'c', 'd']) {
+      await app.setSchedule({ ...yearly, name });
+      await app.pauseSchedule(name);
+    }
+    expect((await app.schedules()).filter(({ paused }) => paused)).toHaveLength(4);
 
     await earlier.kill();
     await cluster.balanced(1);

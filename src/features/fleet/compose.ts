@@ -136,6 +136,7 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
     internals: {
       fleet: name,
       idleStateMs: parts.idleStateMs,
+      ...(timetables.length > 0 && { schedules: timetables.map(({ outline }) => outline) }),
       // Every agent may emit `Learn`, the message behind `ctx.learn`, without declaring it.
       systemOutputs: [Learn],
       sinks: parts.sinks.map((sink) => connectorName(name, 'sink', sink)),

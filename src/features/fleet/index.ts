@@ -20,7 +20,12 @@ export { clusterVitals, type ConnectorStatus, embeddedVitals, type FleetVitals }
 export { aFleetName, agentAddress, partitionDirectory } from './names.ts';
 export { fleetServices } from './calls/handler-services.ts';
 export type { Caller } from './memory/context-methods.ts';
+export type { ActionRequest } from './schedules/actions.ts';
+export type { readSchedules } from './schedules/read-schedules.ts';
+export { actInRunningFleet } from './schedules/running.ts';
+export type { SchedulePage, ScheduleQuery, ScheduleStatus } from './schedules/schedule-pages.ts';
 export { ClockReport } from './schedules/schedules.ts';
+export { actInStoppedCluster, actInStoppedFleet } from './schedules/stopped.ts';
 export { consume, unsubscribe, type LoggedOutput } from './subscriptions.ts';
 export { compareUnderFaults, type Comparison, generateInputs, type SimulatedInput } from './testing/compare.ts';
 export { askPartition, readClusterApprovals, commandPartition } from './cluster/control/approvals.ts';
@@ -118,6 +123,7 @@ export { type ProvedFact, checkMessageProof } from './inspect/proof-check.ts';
 export { askRemoteFleet, remoteUsers, type ServedUsers } from './users/methods.ts';
 export {
   askEmbeddedFleet,
+  connectIfRunning,
   embeddedOutlines,
   repeatRevocations,
   repeatStoppedErasures,

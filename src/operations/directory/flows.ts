@@ -52,6 +52,12 @@ export async function openStoredFleet(home: string, name: string): Promise<Store
       outline,
       overview: () => embeddedOverview(home, source, outline),
       vitals: (isRunning) => embeddedVitals(home, name, isRunning),
+      async changeSchedule(request) {
+        const { actInRunningFleet, actInStoppedFleet, connectIfRunning } = await import('../../features/fleet/index.ts');
+        const connection = await connectIfRunning(home, name);
+        if (connection === null) return actInStoppedFleet(home, name, outline, request);
+        return actInRunningFleet(connection, request);
+      },
     }
   );
 }

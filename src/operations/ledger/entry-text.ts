@@ -40,6 +40,9 @@ export function formatEntry(kind: string, body: Body | null): string {
     return `reply by ${String(body.by)}${body.edit === null ? '' : ', with edits'}: ${formatValue(body.reply)}`;
   }
   if (kind === 'decision' && typeof body.dismissed === 'string') return `dismissed by ${String(body.by)}`;
+  if (kind === 'decision' && typeof body.schedule === 'string') {
+    return `schedule ${body.schedule} ${String(body.done)} by ${String(body.by)}`;
+  }
   if (typeof body.lostCommits === 'string') return `the node ${String(body.node)} found that ${body.lostCommits}`;
   if (typeof body.lostCommitsDismissed === 'number') return `the reports of lost commits were dismissed by ${String(body.by)}`;
   if (kind === 'decision' && typeof body.pausedUntil === 'number') {

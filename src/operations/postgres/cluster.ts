@@ -5,11 +5,13 @@ import { openDatabase } from '../../features/fleet/cluster/client.ts';
 import { ClusterHaltLog } from '../../features/fleet/cluster/control/halt-log.ts';
 import { migrateControl } from '../../features/fleet/cluster/control/tables.ts';
 import { recordPaths } from '../../features/fleet/cluster/node-record.ts';
+import type { FleetConnection } from '../../features/fleet/index.ts';
 import type { Database } from '../../runtime/postgres/index.ts';
 import type { Location } from '../location.ts';
 import { Resources } from '../resources.ts';
 
 const QUERY_MS = 10_000;
+const RECONNECT_MS = 5_000;
 
 /**
  * The connection for data that applies to every fleet in the database, such as halts and policy. It needs neither NATS nor a
@@ -39,6 +41,12 @@ export class Cluster {
   /** Opens the client for one fleet of the cluster. */
   link(): Promise<ClusterClient> {
     return this.#resources.get('link', () => connectCluster(this.#address));
+  }
+
+  /** Connects to the running nodes of that fleet, as a client does. */
+  async fleet(): Promise<FleetConnection> {
+    const { connectToNodes } = await import('../../features/fleet/cluster/fleet-connection.ts');
+    return (await this.#resources.get('nodes', () => connectToNodes(this.#address, 0, RECONNECT_MS))).connection;
   }
 
   /**

@@ -56,7 +56,7 @@ export function postgresDeployment(location: Location, address: ConnectClusterOp
     },
     flows: async () => (await flows()).openFlows(await link()),
     flowLogs: async () => (await flows()).openLogs(await dataLink()),
-    fleet: async (name) => (await flows()).openStoredFleet(await dataLink(), name),
+    fleet: async (name) => (await flows()).openStoredFleet(cluster, await dataLink(), name),
     async approvals(isShown) {
       await dataLink();
       return (await flows()).openApprovals(cluster, isShown);

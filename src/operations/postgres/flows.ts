@@ -54,11 +54,22 @@ export async function openLogs(link: ClusterClient): Promise<FlowLogs> {
   return { ledgers, agents, unreadable: await unreadRegions(link) };
 }
 
-export async function openStoredFleet(link: ClusterClient, name: string): Promise<StoredFleet | null> {
+export async function openStoredFleet(cluster: Cluster, link: ClusterClient, name: string): Promise<StoredFleet | null> {
   if (name !== link.fleet.name) return null;
   const source = await clusterSource(link);
   const outline = await readOutline(source);
-  return outline && { source, outline, overview: () => clusterOverview(link), vitals: () => clusterVitals(link) };
+  if (outline === null) return null;
+  return {
+    source,
+    outline,
+    overview: () => clusterOverview(link),
+    vitals: () => clusterVitals(link),
+    async changeSchedule(request) {
+      const { actInRunningFleet, actInStoppedCluster, isLive } = await import('../../features/fleet/index.ts');
+      if (!(await link.nodes()).some(isLive)) return actInStoppedCluster(link, outline, request);
+      return actInRunningFleet(await cluster.fleet(), request);
+    },
+  };
 }
 
 export async function openApprovals(cluster: Cluster, isShown: (id: string) => boolean): Promise<StoredApprovals> {

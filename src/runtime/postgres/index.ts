@@ -42,6 +42,7 @@ export { applyPrunings, planPrune } from './prune.ts';
 export { postgresErasable } from './erasable.ts';
 export { keepCheckpoint } from './prune-collapse.ts';
 export { sweepBlobs } from './prune-blobs.ts';
+export { withUnownedStore } from './unowned-store.ts';
 export { pruneThroughOwner, pruneWithoutOwner } from './prune-request.ts';
 export { changeWitness, compareWitness, countLostEntries, nodeWitnessPath, witnessLedgers } from './witness.ts';
 export { type ImportedStore, importStore, storeFingerprint } from './import.ts';

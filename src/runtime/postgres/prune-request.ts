@@ -3,14 +3,14 @@
  * owns the host or, if there is none, by opening the host here.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { canonicalJson, idSource } from '../../core/kernel/index.ts';
+import type { Json } from '../../core/kernel/index.ts';
 import type { PruneRecord } from '../../core/ports/history.ts';
-import { type Opened, StoreError, type TableName } from '../../core/ports/index.ts';
+import { StoreError } from '../../core/ports/index.ts';
 import type { ControlAnswer, ControlRequest } from '../embedded/index.ts';
 import type { Database, Queryable } from './database.ts';
 import type { LedgerHead } from './history-rows.ts';
 import { applyPrunings } from './prune.ts';
-import { PostgresStore } from './store.ts';
+import { withUnownedStore } from './unowned-store.ts';
 
 const POLL_MS = 50;
 const RECORDING_TIMEOUT_MS = 60_000;
@@ -46,23 +46,7 @@ export async function pruneWithoutOwner(
   record: PruneRecord,
   mayOpen: (transaction: Queryable) => Promise<boolean>,
 ): Promise<void> {
-  const { realm, host, name } = head;
-  const store = new PostgresStore({ database, realm, host, name, journal: 'contracts', mayOpen });
-  const tables = 'SELECT DISTINCT room, "table" FROM skein.record WHERE host = $1';
-  const rows = await database.query<{ room: string; table: string }>(tables, [head.id]);
-  // All tables are opened as cold, so that no records are loaded.
-  const coldTables = rows.map(({ room, table }): TableName => [room, table]);
-  const { incarnation } = await new Promise<Opened>((resolve, reject) =>
-    store.open((error, opened) => (opened === null ? reject(error!) : resolve(opened)), coldTables),
-  );
-  try {
-    const id = idSource(host, incarnation).next();
-    const entries = [{ kind: 'erasure', id, causation: null, time: Date.now(), body: canonicalJson(record) }] as const;
-    await new Promise<void>((resolve, reject) =>
-      store.commit({ sequence: 1, writes: [], entries }, (error) => (error === null ? resolve() : reject(error))),
-    );
-  } finally {
-    await new Promise<void>((resolve) => store.close(resolve));
-  }
+  const entry = { kind: 'erasure', body: record as unknown as Json } as const;
+  await withUnownedStore({ ...head, database, cipher: null }, mayOpen, ({ commit }) => commit([], [entry]));
   await applyPrunings(database, head);
 }

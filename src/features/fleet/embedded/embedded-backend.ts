@@ -4,10 +4,11 @@
  */
 import { existsSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { InvalidOptionError, SkeinError } from '../../../core/kernel/index.ts';
+import { canonicalJson, InvalidOptionError, SkeinError } from '../../../core/kernel/index.ts';
 import { StoreError } from '../../../core/ports/store.ts';
 import { createStateDirectory } from '../../../runtime/embedded/state-directory.ts';
 import { loadDataKey, encryptDirectory, hasPlainText } from '../../../runtime/embedded/store/encryption.ts';
+import { stateOwner, statePrefix } from '../engine/core/index.ts';
 import type { Flow } from '../engine/index.ts';
 import { localMessageAccess } from '../engine/open.ts';
 import type { BackendContext, FleetBackend } from '../backend.ts';
@@ -31,6 +32,7 @@ import { FleetCalls } from '../partition/fleet-calls.ts';
 import { renderFleetMetrics, fleetReadiness, storeFailures } from '../monitoring/metrics.ts';
 import type { ConnectorMonitor, FleetVitals } from '../monitoring/vitals.ts';
 import { memoryHost, partitionDirectory } from '../names.ts';
+import { performAction } from '../schedules/actions.ts';
 import { type ScheduleStore, scheduleVitals } from '../schedules/requests.ts';
 import { runTimetable } from '../schedules/schedule-timer.ts';
 import { keepIndexed } from '../search/background-index.ts';
@@ -118,6 +120,11 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       const schedules: ScheduleStore = {
         calls: host.client,
         list: (query) => host.schedules.list(query),
+        async readState(agent, key) {
+          const { owner } = stateOwner(agent, canonicalJson(key));
+          return (await (await host.client).readStates(statePrefix(owner))).get(owner) ?? null;
+        },
+        perform: async (action) => performAction((await host.client).states, action),
       };
       const served = backlog.then(async (one) => ({
         ...(await host.flow),

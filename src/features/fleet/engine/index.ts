@@ -150,6 +150,7 @@ export {
 } from './client/send-options.ts';
 export { type Meter, metered, type NodeUpkeep } from './operations/meter.ts';
 export { readState } from './storage/state-text.ts';
+export type { closedStateAccess, StateAccess, updateState } from './storage/state-update.ts';
 export { CALLBACK_STEP, parseCallbackToken } from './client/callbacks.ts';
 export type { AttributeChanges } from './client/attributes.ts';
 export {

@@ -14,7 +14,7 @@ import { type EntryProof, issueProof } from '../../../runtime/embedded/store/led
 import { queryStore, readStore } from '../../../runtime/embedded/store/reading.ts';
 import { searchFile } from '../../../runtime/embedded/store/search/search-file.ts';
 import type { SearchTables } from '../../../runtime/embedded/store/search/search-tables.ts';
-import type { FlowAgent, PersonAccess } from '../engine/core/index.ts';
+import type { FlowAgent, OutlinedSchedule, PersonAccess } from '../engine/core/index.ts';
 import { FLOW_ACTOR } from '../engine/core/plan.ts';
 import { partitionDirectory } from '../names.ts';
 
@@ -66,6 +66,8 @@ export interface StoredOutline {
   readonly users?: Readonly<Record<string, string>>;
   /** By the type of each contract that a person offers: its title and the schema of its result, as JSON text. */
   readonly forms?: Readonly<Record<string, string>>;
+  /** The schedules of the fleet's definition. */
+  readonly schedules?: readonly OutlinedSchedule[];
   readonly isFleet?: boolean;
 }
 

@@ -30,8 +30,19 @@ export interface AgentState {
 }
 
 /** Lists all states of an agent or, with `key`, the state of that ordering key. */
-export async function listStates({ partitions }: FleetSource, agent: string, key?: string): Promise<AgentState[]> {
+export async function listStates(source: FleetSource, agent: string, key?: string): Promise<AgentState[]> {
   const prefix = key === undefined ? `${agent}/` : statePrefix(stateOwner(agent, canonicalJson(key)).owner);
+  const states = await listStatesWithPrefix(source, agent, prefix.slice(agent.length + 1));
+  return key === undefined ? states : states.map((state) => ({ ...state, key }));
+}
+
+/** Lists the states of an agent whose lane starts with `lanePrefix`. A long lane is stored as `#` and its hash. */
+export async function listStatesWithPrefix(
+  { partitions }: FleetSource,
+  agent: string,
+  lanePrefix: string,
+): Promise<AgentState[]> {
+  const prefix = `${agent}/${lanePrefix}`;
   const found = partitions.map(async (partition) => {
     const partsByKey = new Map<string, StatePart[]>();
     for (let after: string | undefined = prefix; after !== undefined;) {
@@ -49,7 +60,7 @@ export async function listStates({ partitions }: FleetSource, agent: string, key
       after = records.length === PAGE ? completeStates.at(-1)![1].at(-1)!.key : undefined;
     }
     return Array.from(partsByKey, ([encodedKey, parts]): AgentState => ({
-      key: key ?? (encodedKey === '' || encodedKey.startsWith('#') ? null : (JSON.parse(encodedKey) as Json)),
+      key: encodedKey === '' || encodedKey.startsWith('#') ? null : (JSON.parse(encodedKey) as Json),
       version: sha256Hex(JSON.stringify([agent, encodedKey, parts])),
       load: async () => decodeValue(JSON.parse((await readState(partition.blobs, parts, `a state of ${agent}`)).text!) as Json),
       loadFor: async (definition) => (await readCurrentState(definition, parts, partition.blobs)).value,

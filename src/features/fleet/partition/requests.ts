@@ -14,6 +14,7 @@ import type { JobRequest, Slice } from '../users/jobs.ts';
 import type { PartitionTask } from '../users/types.ts';
 import type { WireError } from '../client/wire.ts';
 import type { Charge } from '../engine/core/limits/budgets.ts';
+import type { StateAction } from '../schedules/actions.ts';
 import type { SchedulePage, ScheduleQuery } from '../schedules/schedule-pages.ts';
 import type { LoggedOutput } from '../subscriptions.ts';
 
@@ -43,6 +44,7 @@ export interface PartitionRequests {
   user(request: JobRequest & { task: PartitionTask }): Slice;
   state(request: { owner: string }): Json;
   schedules(request: ScheduleQuery): SchedulePage;
+  'schedule-action'(request: { action: StateAction }): boolean;
   status(): FlowStatus;
   settled(): number;
   approvals(): readonly ApprovalRequest[];

@@ -147,7 +147,7 @@ export class FleetRouter {
   }
 
   /** The committed state of an agent for an ordering key, or null if it has none. */
-  readState(agent: FlowAgent, key: string): Promise<Json> {
+  readState(agent: Pick<FlowAgent, 'name' | 'order'>, key: string): Promise<Json> {
     const encodedKey = canonicalJson(key);
     return this.#link.request(owningPartition(this.#layout, agent, encodedKey)!, {
       op: 'state',

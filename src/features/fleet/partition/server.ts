@@ -24,6 +24,7 @@ import { askFlow } from '../engine/ask.ts';
 import { SavePositions } from '../core/index.ts';
 import { hostFlags } from '../flags/store.ts';
 import { AccessServer } from '../client/remote-access.ts';
+import { performAction } from '../schedules/actions.ts';
 import type { ScheduleIndex } from '../schedules/schedule-index.ts';
 import type { OutputLog } from '../subscriptions.ts';
 import { Jobs } from '../users/jobs.ts';
@@ -135,6 +136,7 @@ export class PartitionServer {
       ask: ({ room, question }) => client.guard(() => flow.host.ask(room, question)),
       state: async ({ owner }) => (await client.readStates(statePrefix(owner))).get(owner) ?? null,
       schedules: (query) => this.#served.schedules.list(query),
+      'schedule-action': ({ action }) => performAction(client.states, action),
       user: (request) => client.guard(() => this.#jobs.answer(request, () => askOpenPartition(flow.host, request.task))),
       status: () => this.status(),
       settled: () => this.#settled(),

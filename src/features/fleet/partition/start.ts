@@ -5,14 +5,14 @@
 import { setMaxListeners } from 'node:events';
 import { dirname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
+import { canonicalJson, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import { hostAddress } from '../../../platform/host-address.ts';
 import { createChosenIdSender } from '../backlog/send.ts';
 import { CrashIsolation } from '../cluster/crash-isolation.ts';
 import { RunningSteps } from '../engine/operations/running-steps.ts';
 import type { OpenHost } from '../../../platform/open-host.ts';
 import { Metrics } from '../../../runtime/embedded/index.ts';
-import type { PartitionOptions, RateLimit } from '../engine/core/index.ts';
+import { owningPartition, type PartitionOptions, type RateLimit } from '../engine/core/index.ts';
 import type { Flow } from '../engine/index.ts';
 import type { HostInternals } from '../engine/open.ts';
 import { findEarlierNode } from '../cluster/format.ts';
@@ -23,6 +23,7 @@ import { clusterFlags } from '../flags/cluster-store.ts';
 import type { FlagStore } from '../flags/store.ts';
 import { partitionCount, partitionHost } from '../names.ts';
 import type { RecallStore } from '../memory/context-methods.ts';
+import { actionTarget } from '../schedules/actions.ts';
 import type { ScheduleStore } from '../schedules/requests.ts';
 import { mergePages } from '../schedules/schedule-pages.ts';
 import { runTimetable } from '../schedules/schedule-timer.ts';
@@ -290,6 +291,13 @@ export async function startPartitions(
         const pages = await Promise.all(layout.common.map((number) => link.request(number, { ...query, op: 'schedules' })));
         return mergePages(pages, query.limit);
       },
+      readState: (agent, key) => router.readState({ name: agent, order: 'key' }, key),
+      perform(action) {
+        const { agent, key } = actionTarget(action);
+        const number = owningPartition(layout, { name: agent, order: 'key' }, canonicalJson(key))!;
+        return link.request(number, { op: 'schedule-action', action });
+      },
+      earlierNode: () => findEarlierNode(node.view.nodes)?.name,
     },
     savePositions: (change) => link.request(0, { op: 'positions', change }),
     users: () =>

@@ -3,10 +3,11 @@ import { randomUUID } from 'node:crypto';
 import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule } from '../../../core/kernel/index.ts';
 import { type Contract, userKey } from '../../../core/protocol/index.ts';
 import type { AsyncHandlers } from '../../../platform/ask.ts';
+import { loginName } from '../engine/approvals/approval-signature.ts';
 import { acceptPayload } from '../engine/storage/payloads.ts';
 import { PAGE_MAX, type SchedulePage, type ScheduleQuery, type ScheduleStatus } from './schedule-pages.ts';
 import { type Schedule, SCHEDULE_RULES } from './schedules.ts';
-import type { ScheduleAddress, ScheduleChange } from './stored-schedules.ts';
+import type { ScheduleAction, ScheduleAddress, ScheduleChange } from './stored-schedules.ts';
 
 const NAME_CHARS_MAX = 200;
 
@@ -20,7 +21,7 @@ export interface SetScheduleOptions<T = unknown, I = never> extends Pick<Schedul
   readonly data: NoInfer<T | I>;
 }
 
-/** The methods for schedules that a running fleet, its clients and their `forUser` have. Like a call, a change waits during a halt. */
+/** The methods for schedules that a running fleet, its clients and their `forUser` have. Only `setSchedule` waits during a halt. */
 export interface ScheduleControl {
   /** All schedules, ordered by user and name. */
   schedules(): Promise<readonly ScheduleStatus[]>;
@@ -32,17 +33,22 @@ export interface ScheduleControl {
    * await app.forUser('ann').setSchedule({ name: 'digest', cron: '0 9 * * *', contract: Digest, data: { topic: 'news' } });
    */
   setSchedule<T, I = never>(schedule: SetScheduleOptions<T, I>): Promise<void>;
-  /** Stops the ticks of a schedule. False if there is none with this name. */
+  /** Stops the ticks of a schedule, also of a defined one, until it is resumed. False if there is none with this name. */
   pauseSchedule(name: string): Promise<boolean>;
   /** Continues a paused schedule from the present. False if there is none with this name. */
   resumeSchedule(name: string): Promise<boolean>;
-  /** Deletes a schedule. The ticks that it has sent are still handled. False if there is none with this name. */
+  /**
+   * Deletes a schedule. The ticks that it has sent are still handled. False if there is none with this name.
+   *
+   * @throws InvalidOptionError for one of the definition's `schedules`.
+   */
   deleteSchedule(name: string): Promise<boolean>;
 }
 
 export interface ScheduleRequests {
   schedules(request: ScheduleQuery): SchedulePage;
-  schedule(request: ScheduleAddress & { change: ScheduleChange; token: string }): boolean;
+  /** `by` names the author of a pause, a resumption or a deletion, for the ledger. */
+  schedule(request: ScheduleAddress & { change: ScheduleChange; token: string; by?: string }): boolean;
 }
 
 const aName: OptionRule = is.rule(
@@ -54,7 +60,7 @@ const someJson: OptionRule = is.rule('JSON, not a function', (value) => typeof v
 /** With `userId`, the methods reach only that end user's schedules. */
 export function scheduleControl(fleet: AsyncHandlers<ScheduleRequests>, userId?: string): ScheduleControl {
   const user = userId === undefined ? undefined : userKey(userId);
-  const change = async (action: 'pause' | 'resume' | 'delete', name: string): Promise<boolean> => {
+  const change = async (action: ScheduleAction, name: string): Promise<boolean> => {
     checkArgument(`${action}Schedule`, 'name', name, aName);
     // The fleet's own schedule comes first.
     const {
@@ -65,7 +71,15 @@ export function scheduleControl(fleet: AsyncHandlers<ScheduleRequests>, userId?:
     if (found.user !== undefined && total > 1) {
       throw new InvalidOptionError(`${action}Schedule: ${total} users have a schedule called ${name}: choose one with forUser`);
     }
-    return fleet.schedule({ name, user: found.user, change: { do: action }, token: randomUUID() });
+    const existed = await fleet.schedule({
+      name,
+      user: found.user,
+      change: { do: action },
+      token: randomUUID(),
+      by: loginName(),
+    });
+    // A client repeats a slow request, and the repeat of a deletion finds nothing.
+    return existed || action === 'delete';
   };
   return {
     async schedules() {

@@ -11,7 +11,7 @@ import { SCHEDULES_AGENT, STATE_TABLE, statePrefix } from '../engine/core/index.
 import type { AgentCalls } from '../mesh/gather/gather-agents.ts';
 import { isErasing } from '../users/erasure-fence.ts';
 import { CORRECTION_MS } from './recurrence.ts';
-import { pageOf, type SchedulePage, type ScheduleQuery, type ScheduleStatus } from './schedule-pages.ts';
+import { pageOf, type SchedulePage, type ScheduleQuery, type ScheduleStatus, storedStatus } from './schedule-pages.ts';
 import { SLEEP_MS_MAX } from './schedule-timer.ts';
 import { commandSchedule, sharedRecurrence, type StoredSchedule } from './stored-schedules.ts';
 
@@ -136,10 +136,10 @@ export class ScheduleIndex {
   }
 }
 
-function toEntry({ data: _data, lastReport: _lastReport, after, ...schedule }: StoredSchedule): Entry {
+function toEntry(schedule: StoredSchedule): Entry {
   const now = Date.now();
-  const next = schedule.paused ? null : sharedRecurrence(schedule).next(after);
+  const status = storedStatus(schedule);
   // A report resets a time that was stored before a correction of the clock.
-  const dueAt = !schedule.paused && after - now > CORRECTION_MS ? now : (next ?? Infinity);
-  return { status: { ...schedule, nextAt: next, defined: false }, dueAt };
+  const dueAt = !schedule.paused && schedule.after - now > CORRECTION_MS ? now : (status.nextAt ?? Infinity);
+  return { status, dueAt };
 }

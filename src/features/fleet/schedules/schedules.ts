@@ -6,6 +6,7 @@
 import { is, type OptionRules } from '../../../core/kernel/index.ts';
 import { aContract, type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 import { agent } from '../engine/definition/agent.ts';
+import type { OutlinedSchedule } from '../engine/core/index.ts';
 import type { Agent, AgentContext } from '../engine/index.ts';
 import { acceptPayload } from '../engine/storage/payloads.ts';
 import { runServices } from '../engine/execution/context-services.ts';
@@ -71,26 +72,38 @@ export class Timetable extends Recurrence {
     const fixed = typeof data === 'function' ? null : acceptPayload(data, `${owner}: the data of the schedule ${name}`, contract);
     this.dataAt = typeof data === 'function' ? (tick) => (data as (at: Date) => unknown)(new Date(tick)) : () => fixed;
   }
+
+  get outline(): OutlinedSchedule {
+    const { name, cron, timeZone, catchUp, overlap, contract } = this;
+    return { name, cron, timeZone, catchUp, ...(overlap === 'skip' && { overlap }), type: contract.type };
+  }
 }
 
 const WARNED_MAX = 10_000;
 /** The reports whose open tick has caused a warning, so that each causes only one. */
 const warnedOfOpen = new Set<string>();
 
-interface TimetableState {
+export const TIMETABLE_AGENT = 'skein-schedule';
+
+/** The state of a defined schedule, under its name. */
+export interface TimetableState {
   readonly pattern: string;
   readonly after: number;
   readonly lastReport?: string;
+  readonly paused?: boolean;
 }
+
+export const NEW_TIMETABLE: TimetableState = { pattern: '', after: 0 };
 
 export function scheduleAgent(fleet: string, timetables: readonly Timetable[], warn?: (detail: string) => void): Agent {
   /** By schedule: the stored time for which the last warning was logged. */
   const warned = new Map<string, number>();
   const outputs = [...new Map(timetables.map(({ contract }) => [contract.type, contract])).values(), ClockReport];
-  const options = { inputs: [ClockReport], outputs, state: { pattern: '', after: 0 } as TimetableState };
-  return agent('skein-schedule', options, async (report, ctx) => {
+  const options = { inputs: [ClockReport], outputs, state: NEW_TIMETABLE };
+  return agent(TIMETABLE_AGENT, options, async (report, ctx) => {
     const timetable = timetables.find(({ name }) => name === report.schedule);
     if (timetable === undefined) return ctx.setState(null); // the schedule was removed while the report was queued
+    if (ctx.state.paused === true) return;
     const { pattern } = timetable;
     const stored = ctx.state.pattern === pattern ? ctx.state.after : null;
     const { ticks: due, after, hasMore, isWaiting } = timetable.advance(stored, report.now, ctx.now);

@@ -42,9 +42,9 @@ export interface StoredSchedule extends ScheduleSettings {
   readonly lastReport?: string;
 }
 
-export type ScheduleChange =
-  | { readonly do: 'set'; readonly settings: ScheduleSettings }
-  | { readonly do: 'pause' | 'resume' | 'delete' };
+export type ScheduleAction = 'pause' | 'resume' | 'delete';
+
+export type ScheduleChange = { readonly do: 'set'; readonly settings: ScheduleSettings } | { readonly do: ScheduleAction };
 
 type Command = ScheduleChange | { readonly do: 'tick'; readonly now: number };
 
@@ -67,6 +67,22 @@ export function sharedRecurrence({ cron, timeZone, catchUp, overlap }: Omit<Sche
   return recurrence;
 }
 
+/** The ordering key of a schedule's state. */
+export function scheduleKey({ name, user }: ScheduleAddress): string {
+  return `${user === undefined ? '' : userHash(user)}/${name}`;
+}
+
+/** The state of a schedule after an action. It is the same object if the action changes nothing. */
+export function afterAction<State extends { readonly after: number; readonly paused?: boolean }>(
+  state: State | null,
+  action: ScheduleAction,
+  now: number,
+): State | null {
+  if (state === null || action === 'delete') return null;
+  if (action === 'pause') return state.paused === true ? state : { ...state, paused: true };
+  return state.paused === true ? { ...state, paused: false, after: Math.max(state.after, now) } : state;
+}
+
 /**
  * Sends a command, and resolves with whether the schedule existed. It is sent as the schedule's user, which makes the state and
  * the ticks theirs. A repeated `token` takes effect once.
@@ -80,7 +96,7 @@ export async function commandSchedule(
   const id = newId();
   const input: Input = {
     type: ScheduleCommand.type,
-    value: { key: `${user === undefined ? '' : userHash(user)}/${name}`, name, command: command as unknown as Json },
+    value: { key: scheduleKey({ name, user }), name, command: command as unknown as Json },
     id,
     idempotencyKey: token === undefined ? id : `schedule/${token}`,
     ...(user !== undefined && { options: { user } }),
@@ -106,13 +122,9 @@ export function storedSchedulesAgent(fleet: string, contracts: readonly Contract
     }
     if (stored === null) return false;
 
-    if (command.do === 'delete') {
-      ctx.setState(null);
-    } else if (command.do === 'pause') {
-      ctx.setState({ ...stored, paused: true });
-    } else if (command.do === 'resume' && stored.paused) {
-      ctx.setState({ ...stored, paused: false, after: Math.max(stored.after, ctx.now) });
-    } else if (command.do === 'tick' && !stored.paused) {
+    if (command.do !== 'tick') {
+      ctx.setState(afterAction(stored, command.do, ctx.now));
+    } else if (!stored.paused) {
       const { ticks: due, after } = sharedRecurrence(stored).advance(stored.after, command.now, ctx.now);
       const contract = requireAccepted(contracts, stored);
       const { ticks, lastReport } = await withoutOverlap(ctx, stored, due, stored.lastReport, warn);

@@ -38,7 +38,9 @@ export async function eraseInCalledFleets(
     const records = total('records');
     const journaled = total('journaled');
     const commonMemories = results.flatMap((one) => one.commonMemories);
-    called.push({ fleet, commonMemories, messages, records, journaled, entries: total('entries'), memories: total('memories') });
+    const schedules = results.flatMap((one) => one.schedules ?? []);
+    const counts = { messages, records, journaled, entries: total('entries'), memories: total('memories') };
+    called.push({ fleet, commonMemories, schedules, ...counts });
     called.push(...results.flatMap((one) => one.called));
     for (const one of called) reached.add(one.fleet);
     unreached.push(...results.flatMap((one) => one.unreached).map((detail) => `in the called fleet ${fleet}: ${detail}`));

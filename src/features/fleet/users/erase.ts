@@ -112,6 +112,7 @@ async function runPhases(holders: Holders, erasure: ErasureNote, options: EraseO
     journaled: total('journaled'),
     entries: total('entries'),
     memories: new Set(nodeResults.flatMap(({ memories }) => memories)).size,
+    schedules: erased.flatMap(({ schedules = [] }) => schedules).toSorted(),
     commonMemories: [...new Set(nodeResults.flatMap(({ common }) => common))],
     called: others.called,
     unreached: [...waiting, ...requests.problems, ...left, ...describeErasureGaps(holders, subject, via !== undefined)],

@@ -28,6 +28,7 @@ import {
   type ErasureRequest,
   FLOW_ACTOR,
   hashStateOwner,
+  SCHEDULES_AGENT,
   STATE_TABLE,
   statePrefix,
   COLD_RETAINED_TABLE,
@@ -38,6 +39,7 @@ import {
 import { readState } from '../engine/storage/state-text.ts';
 import { decodeValue } from '../engine/storage/values.ts';
 import { parseRecordValue } from '../../../core/ports/tables.ts';
+import type { StoredSchedule } from '../schedules/stored-schedules.ts';
 import type { EntityState } from '../shards/entity-state.ts';
 import type { Ending } from '../engine/core/handlers/steps.ts';
 import { ERASURE_PREFIX, parseErasureKey, signalFieldKey, tracePrefix } from '../engine/core/retention/user-index.ts';
@@ -119,6 +121,7 @@ class PartitionEraser {
   /** The readers of the user's signals that had an error or attributes, which the search index copies. */
   readonly #indexedReaders = new Set<string>();
   readonly #unreached = new Set<string>();
+  readonly #schedules: string[] = [];
 
   constructor(store: ErasableStore, writer: PartitionWriter, subject: Subject, data: UserData) {
     this.#store = store;
@@ -188,7 +191,8 @@ class PartitionEraser {
     // Each element of `parts` starts with three numbers that identify a journal row. The rest are the positions of its erased
     // parts.
     const journaled = parts.reduce((sum, { length }) => sum + length - 3, 0);
-    return { records, journaled, entries: erased.length, blobs: [...this.#blobs], unreached: [...this.#unreached] };
+    const counts = { records, journaled, entries: erased.length };
+    return { ...counts, schedules: this.#schedules, blobs: [...this.#blobs], unreached: [...this.#unreached] };
   }
 
   /**
@@ -289,6 +293,10 @@ class PartitionEraser {
       );
       remainingOwners = remainingOwners.filter((_, i) => stored[i]!.length > 0);
     }
+    for (const state of own) {
+      if (stateAgent(state.owner) !== SCHEDULES_AGENT || remainingOwners.includes(state.owner)) continue;
+      this.#schedules.push(((await this.#loadState(state)) as StoredSchedule).name);
+    }
     for (const owner of remainingOwners) {
       this.#unreached.add(`a newer message is using a state of the agent ${stateAgent(owner)}: erase the user once more`);
     }
@@ -311,14 +319,18 @@ class PartitionEraser {
   /** The versions of the entities among these states that have a value, by owner. */
   async #readEntityVersions(states: readonly FoundState[]): Promise<Record<string, number>> {
     const versions: Record<string, number> = {};
-    for (const { owner, parts } of states) {
-      if (!(await this.#data.isEntity(owner))) continue;
-      const stored = parts.map(({ value }) => parseRecordValue(STATE_TABLE, value));
-      const { text } = await readState(this.#store.blobs, stored, 'an entity of the user');
-      const state = decodeValue(JSON.parse(text ?? 'null') as Json) as EntityState | null;
-      if (state?.fields != null) versions[owner] = state.version;
+    for (const found of states) {
+      if (!(await this.#data.isEntity(found.owner))) continue;
+      const state = (await this.#loadState(found)) as EntityState | null;
+      if (state?.fields != null) versions[found.owner] = state.version;
     }
     return versions;
+  }
+
+  async #loadState({ parts }: FoundState): Promise<unknown> {
+    const stored = parts.map(({ value }) => parseRecordValue(STATE_TABLE, value));
+    const { text } = await readState(this.#store.blobs, stored, 'a state of the user');
+    return decodeValue(JSON.parse(text ?? 'null') as Json);
   }
 
   /**

@@ -28,6 +28,15 @@ export interface UserReport {
   /** Their dead letters. */
   readonly failures: readonly { readonly time: string; readonly type: string; readonly error: string }[];
   readonly states: readonly { readonly agent: string; readonly value: Json }[];
+  /** `type` is the contract that a schedule sends, with `data`. */
+  readonly schedules: readonly {
+    readonly name: string;
+    readonly cron: string;
+    readonly timeZone: string;
+    readonly paused: boolean;
+    readonly type: string;
+    readonly data: Json;
+  }[];
   readonly memories: readonly {
     readonly time: string;
     readonly text: string;

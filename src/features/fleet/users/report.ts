@@ -6,6 +6,7 @@ import { recordValue, type TableValue } from '../../../core/ports/tables.ts';
 import { CALLBACK_STEP } from '../engine/client/callbacks.ts';
 import * as flow from '../engine/core/index.ts';
 import { readableValue } from '../engine/storage/values.ts';
+import type { StoredSchedule } from '../schedules/stored-schedules.ts';
 import type { MessageOutcome, UserReport } from './report-types.ts';
 import type { ExportedRecord, UserExport, ExportedSignal } from './types.ts';
 
@@ -18,6 +19,7 @@ export function buildReport(stored: Stored, signals: readonly ExportedSignal[]):
   const values = <Table extends string>(table: Table): TableValue<Table>[] =>
     (stored.records[table] ?? []).map(({ value }) => recordValue(table, value));
   const entries = stored.entries as unknown as readonly { readonly time: number; readonly body: Fields }[];
+  const states = stored.states.map(({ key, value }) => ({ agent: key.split('/')[0]!, value: readableValue(value) as Json }));
   return {
     messages: describeMessages(stored),
     signals: distinctSignals(signals).map(({ time, message, name, data }) => ({
@@ -33,7 +35,11 @@ export function buildReport(stored: Stored, signals: readonly ExportedSignal[]):
     ),
     outputs: values(flow.OUTPUT_TABLE).map(({ message: { time, type, data } }) => ({ time: iso(time), type, data })),
     failures: values(DEAD_TABLE).map(({ at, type, detail }) => ({ time: iso(at), type, error: detail })),
-    states: stored.states.map(({ key, value }) => ({ agent: key.split('/')[0]!, value: readableValue(value) as Json })),
+    states: states.filter(({ agent }) => agent !== flow.SCHEDULES_AGENT),
+    schedules: states
+      .flatMap(({ agent, value }) => (agent === flow.SCHEDULES_AGENT ? [value as unknown as StoredSchedule] : []))
+      .map(({ name, cron, timeZone, paused, type, data }) => ({ name, cron, timeZone, paused, type, data }))
+      .toSorted((a, b) => (a.name < b.name ? -1 : 1)),
     memories: stored.memories.map(({ at, text, status, tags }) => ({ time: iso(at), text, status, tags })),
     approvals: entries.flatMap(({ time, body: { approval_id: id, message, decision = 'requested', comment } }) =>
       id === undefined

@@ -14,7 +14,15 @@ import { witnessPath } from '../../../runtime/embedded/places.ts';
 import { sqliteErasable } from '../../../runtime/embedded/store/erasable.ts';
 import { type ClosedStore, withClosedStore } from '../../../runtime/embedded/store/pruning/prune-closed.ts';
 import { EmptyStoreError, queryStore } from '../../../runtime/embedded/store/reading.ts';
-import { COLD_KEY_TABLE, type ErasureRequest, FLOW_ACTOR, PARTS_MAX, STATE_TABLE, USER_TABLE } from '../engine/core/index.ts';
+import {
+  COLD_KEY_TABLE,
+  type ErasureRequest,
+  FLOW_ACTOR,
+  FLOW_RECORD_VERSION,
+  PARTS_MAX,
+  STATE_TABLE,
+  USER_TABLE,
+} from '../engine/core/index.ts';
 import { erasureNotice } from '../engine/core/entities.ts';
 import { encodeMessageRecord, ITEM_TABLE, PAYLOAD_TABLE } from '../engine/core/items.ts';
 import { stateKey } from '../engine/core/state.ts';
@@ -35,8 +43,6 @@ import { type PartitionWriter, performTask } from './partition-eraser.ts';
 import { storedOutline } from './user-data.ts';
 import type { FleetTask, Holders, Offerers, RevocationNote, FleetTasks } from './types.ts';
 
-/** The version of the flow actor's record format. */
-const RECORD_VERSION = 3;
 const RECONNECT_MS = 30_000;
 
 /** Calls `use` with the erase and export methods. Rejects with a `StoreError` of the code `busy` if the fleet is running. */
@@ -81,7 +87,7 @@ export async function repeatRevocations(home: string, fleet: string, notes: read
     : ['some revocations cannot be added while the fleet runs: stop it, and repeat this'];
 }
 
-function connectIfRunning(home: string, fleet: string): Promise<Awaited<ReturnType<typeof connectInHome>> | null> {
+export function connectIfRunning(home: string, fleet: string): Promise<Awaited<ReturnType<typeof connectInHome>> | null> {
   return connectInHome(home, fleet, 0, RECONNECT_MS).catch((error: unknown) => {
     if (error instanceof SkeinError && error.code === 'not-running') return null;
     throw error;
@@ -162,7 +168,7 @@ function closedStoreWriter({ commit }: ClosedStore, address: string): PartitionW
     room,
     table,
     key,
-    version: RECORD_VERSION,
+    version: FLOW_RECORD_VERSION,
     value,
   });
   return {

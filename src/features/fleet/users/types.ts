@@ -27,6 +27,8 @@ export interface UserErasure {
   readonly entries: number;
   /** The number of their memories. */
   readonly memories: number;
+  /** The names of their schedules, which are deleted. */
+  readonly schedules: readonly string[];
   /** The ids of the common memories that their messages wrote, and that remain. `unreached` names them too. */
   readonly commonMemories: readonly string[];
   /** The other fleets that their messages called, each with what was erased there. The numbers above leave these out. */
@@ -38,7 +40,7 @@ export interface UserErasure {
 }
 
 /** How much an erasure has removed. */
-export type ErasedCounts = Pick<UserErasure, 'messages' | 'records' | 'journaled' | 'entries' | 'memories'>;
+export type ErasedCounts = Pick<UserErasure, 'messages' | 'records' | 'journaled' | 'entries' | 'memories' | 'schedules'>;
 
 /** A record of a user, as it is stored now or was last written. */
 export interface ExportedRecord {
@@ -218,6 +220,8 @@ export interface Erased {
   readonly journaled: number;
   readonly entries: number;
   readonly blobs: readonly string[];
+  /** The names of the deleted schedules. A node of a lower format omits them. */
+  readonly schedules?: readonly string[];
   readonly unreached: readonly string[];
 }
 

@@ -14,6 +14,7 @@ import {
   hashStateOwner,
   isKeyedByUser,
   PAYLOAD_TABLE,
+  REPLACE_READ,
   STATE_TABLE,
   USER_TABLE,
   userFromSession,
@@ -181,7 +182,8 @@ export class UserData {
       this.#states.size > 0 &&
       asBuffer(row.writes).includes(STATE_WRITE) &&
       unpackWrites(row.writes).some((write) => this.#isLinkedState(write));
-    const hasExpiry = ({ inputs }: JournalRow): boolean => this.#states.size > 0 && asBuffer(inputs).includes('"idleStates"');
+    const namesState = ({ inputs }: JournalRow): boolean =>
+      this.#states.size > 0 && ['"idleStates"', REPLACE_READ].some((text) => asBuffer(inputs).includes(text));
     const types = Object.keys(this.#fields);
     // Whether a commit may have received an unindexed message: it mentions a contract that has a user field, but wrote nothing to
     // the user index.
@@ -191,7 +193,7 @@ export class UserData {
       for (const row of page) {
         // With encryption, ids cannot be found by a text search, so every row is a candidate.
         const mayMatch =
-          cipher !== null || mentions(asBuffer(row.inputs)) || mentions(asBuffer(row.writes)) || hasState(row) || hasExpiry(row);
+          cipher !== null || mentions(asBuffer(row.inputs)) || mentions(asBuffer(row.writes)) || hasState(row) || namesState(row);
         if (!mayMatch && !mayBeUnindexed(row)) continue;
         const idCountBefore = this.ids.size;
         const matches = partContents(row, cipher).filter((content) => this.relationToUser(content) !== null);
@@ -203,7 +205,7 @@ export class UserData {
   }
 
   /**
-   * Yields the ledger entries about the user's messages. For a `cause` or a `reader`, it yields only the entries that quote an error or
+   * Yields the ledger entries about the user's messages and schedules. For a `cause` or a `reader`, it yields only the entries that quote an error or
    * a result. Call it after `rows`, which adds the ids of unindexed messages.
    */
   async *entries(): AsyncGenerator<{
@@ -212,10 +214,11 @@ export class UserData {
     readonly body: Json;
     readonly relation: Relation;
   }> {
-    for await (const page of this.#store.entries(mentionTest(this.#relevantIds))) {
+    for await (const page of this.#store.entries(mentionTest(this.#relevantIds, [this.#subject.user]))) {
       for (const { index, header, body: bytes } of page) {
         const body = Object(JSON.parse(asBuffer(bytes!).toString())) as Readonly<Record<string, Json>>;
-        const relation = this.#relationTo(idsOfEntry(body));
+        const isOwnSchedule = 'schedule' in body && body['user'] === this.#subject.user;
+        const relation = isOwnSchedule ? 'own' : this.#relationTo(idsOfEntry(body));
         if (relation === 'own' || (relation !== null && QUOTING_FIELDS.some((field) => field in body))) {
           yield { index, header, body, relation };
         }
@@ -229,6 +232,7 @@ export class UserData {
    */
   relationToUser(content: JournalPartContent): Relation | null {
     if ('write' in content && (this.#isLinkedState(content.write) || this.#hasUserInKey(content.write))) return 'own';
+    if ('element' in content && this.#quotesState(content.element)) return 'own';
     // A journaled request to delete the user's states contains their keys.
     if ('element' in content && content.element['user'] === this.#subject.user && 'states' in content.element) return 'own';
     // So does a request to delete idle states.
@@ -244,6 +248,12 @@ export class UserData {
     if (signal !== null && this.signals.isOwn(signal)) return 'signal';
     // A reader keeps what cannot quote the user's signal: its own input, and the signals of others.
     return relation === 'reader' && (signal !== null || envelope !== null || isMessageItself(content)) ? null : relation;
+  }
+
+  /** Whether it is a `StateReplacement` of one of the user's states, or the record that the actor has read for that. */
+  #quotesState({ do: action, user, table, key }: Readonly<Record<string, unknown>>): boolean {
+    if (action === 'replace-state') return user === this.#subject.user;
+    return table === STATE_TABLE && this.#isLinkedState({ room: FLOW_ACTOR, table, key: String(key) });
   }
 
   #isMentionedIn({ key, value }: StoredWrite): boolean {
@@ -270,7 +280,7 @@ export class UserData {
     return USER_KEYED_TABLES.includes(table) && value !== null && key.includes(`/${this.#subject.user}/`);
   }
 
-  #isLinkedState(write: RecordWrite): boolean {
+  #isLinkedState(write: Pick<RecordWrite, 'room' | 'table' | 'key'>): boolean {
     if (write.table !== STATE_TABLE || write.room !== FLOW_ACTOR || this.#states.size === 0) return false;
     const owner = stateRecordOwner(write);
     if (!this.#isLinked.has(owner)) this.#isLinked.set(owner, this.#states.has(hashStateOwner(owner)));
@@ -283,6 +293,6 @@ function isMessageItself(content: JournalPartContent): boolean {
   return 'element' in content && (content.element['table'] === PAYLOAD_TABLE || content.element['is'] === 'message');
 }
 
-export function stateRecordOwner({ key }: RecordWrite): string {
+export function stateRecordOwner({ key }: Pick<RecordWrite, 'key'>): string {
   return key.slice(0, key.lastIndexOf('\n'));
 }

@@ -177,7 +177,7 @@ function taskEvent(body: Body): LedgerEvent | null {
 }
 
 /**
- * Describes a change of a feature flag, an operator's action on a dead letter, an alert, an exhausted budget, the stop of a run,
+ * Describes a change of a feature flag or a schedule, an operator's action on a dead letter, an alert, an exhausted budget, the stop of a run,
  * or a change of a canary (`release`).
  */
 function controlEvent(body: Body): LedgerEvent | null {
@@ -190,6 +190,12 @@ function controlEvent(body: Body): LedgerEvent | null {
         ? `reset the flag ${displayValue(flag)}`
         : `set the flag ${displayValue(flag)} to ${displayValue(JSON.stringify(value))}${share}`;
     return { kind: 'flag', text: `${displayValue(by)} ${change}${reasonSuffix(reason)}` };
+  }
+  if (typeof body['schedule'] === 'string') {
+    return {
+      kind: 'schedule',
+      text: `${displayValue(by)} ${displayValue(done)} the schedule ${displayValue(body['schedule'])}.`,
+    };
   }
   if (typeof letter === 'string' && (done === 'retried' || done === 'dropped')) {
     return {

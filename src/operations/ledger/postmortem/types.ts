@@ -22,6 +22,7 @@ export type EventKind =
   | 'dead-letter-retried'
   | 'dead-letter-dropped'
   | 'flag'
+  | 'schedule'
   | 'canary'
   | 'alert'
   | 'completed';

@@ -24,6 +24,7 @@ const IMPACT: readonly (readonly [EventKind, string])[] = [
   ['halt', 'Halts'],
   ['restart', 'Restarts'],
   ['flag', 'Flag changes'],
+  ['schedule', 'Schedule changes'],
 ];
 
 export function formatPostmortem(subject: string | null, postmortem: Postmortem): readonly string[] {

@@ -251,7 +251,7 @@ export const FLEET: Commands = {
     argumentsMax: 0,
     summary: 'Erase an end user',
     description: [
-      'Cancels their open messages, and erases their memories, messages, steps, state, streams, outputs and dead letters, also from the history and from the fleets that their messages called. The ledger still verifies. A cluster must be running. Exits with 1 and names what it could not reach.',
+      'Cancels their open messages, and erases their memories, messages, steps, state, schedules, streams, outputs and dead letters, also from the history and from the fleets that their messages called. The ledger still verifies. A cluster must be running. Exits with 1 and names what it could not reach.',
     ],
     flags: userFlags({
       user: { type: 'string', value: 'ID', excludes: { flags: ['list', 'apply'] }, help: "The user's id, as in their messages" },
@@ -353,6 +353,35 @@ export const FLEET: Commands = {
     ],
     guide: 'reference/testing.md#feature-flags',
     load: async () => (await import('../fleet/commands/flags.ts')).flagsCommand,
+  },
+  schedules: {
+    usage: '[list [TEXT] | pause NAME | resume NAME | delete NAME]',
+    argumentsMax: 2,
+    summary: 'List, pause, resume or delete the schedules of a fleet',
+    description: [
+      "It also works during a halt, and on a stopped fleet. A change is durable, and is recorded in the ledger with your login name. A schedule that the fleet's code defines can be paused, but not deleted.",
+    ],
+    subcommands: [
+      ['list [text]', 'Show the schedules, or those with this text in their name, user, contract or cron expression (default)'],
+      ['pause <name>', 'Send no more ticks until it is resumed'],
+      ['resume <name>', 'Continue from the present'],
+      ['delete <name>', 'Delete a schedule that was set at run time'],
+    ],
+    flags: {
+      user: { type: 'string', value: 'ID', help: 'The end user whose schedules are meant' },
+      limit: { type: 'string', value: 'N', accepts: COUNT, subcommands: ['list'], help: 'list: size of a page', default: '50' },
+      page: { type: 'string', value: 'N', accepts: COUNT, subcommands: ['list'], help: 'list: page to show', default: '1' },
+      fleet: { type: 'string', value: 'NAME', help: 'Fleet to address', default: 'the only one' },
+      ...CLUSTER,
+      ...HOME,
+    },
+    commonFlags: ['user', 'page', 'fleet'],
+    examples: [
+      ['skein schedules list digest', 'Find schedules'],
+      ['skein schedules pause digest --user ann', "Pause a user's schedule"],
+    ],
+    guide: 'reference/fleets.md#operating-schedules',
+    load: async () => (await import('../fleet/commands/schedules.ts')).schedulesCommand,
   },
   soak: {
     usage: '[file]',

@@ -23,6 +23,7 @@ export interface FlowEvent {
     | 'approval'
     | 'budget'
     | 'flag'
+    | 'schedule'
     | 'other';
   readonly agent: string | null;
   readonly message: string | null;
@@ -90,6 +91,9 @@ function describe(body: Body): readonly [FlowEvent['event'], string] {
   if (typeof body['flag'] === 'string') {
     const to = body['value'] === null ? 'reset' : `set to ${JSON.stringify(body['value'])} for ${format(body['percent'])} %`;
     return ['flag', `${body['flag']} ${to}, ${formatFields(body, ['by', 'reason'])}`];
+  }
+  if (typeof body['schedule'] === 'string') {
+    return ['schedule', `${body['schedule']} ${format(body['done'])} by ${format(body['by'])}`];
   }
   const rest = Object.keys(body).filter((key) => !['agent', 'message', 'took'].includes(key));
   return ['other', formatFields(body, rest)];

@@ -7,6 +7,7 @@ import { FLOW_HOST, owningFleet } from '../../../operations/host-names.ts';
 import type { Attention, HostRow, HostsStatus } from '../../../operations/index.ts';
 import { bytes, type Cell, clean, type Style, symbol, table } from '../../shared/terminal.ts';
 import { agentTable, flowTable } from '../commands/flow.ts';
+import { scheduleTable } from '../fleet/schedule-table.ts';
 
 /**
  * Hosts are identified by their ledger name. For a flow, that is the prefix `FLOW_HOST` followed by the flow's name. `flows`
@@ -84,19 +85,12 @@ export function connectorLines(vitals: ReadonlyMap<string, FleetVitals>, style: 
 
 /** The first schedules of each of these fleets. */
 export function scheduleLines(vitals: ReadonlyMap<string, FleetVitals>, style: Style): string[] {
-  const rows = [...vitals].flatMap(([fleet, { schedules: { total, items } = { total: 0, items: [] } }]) => {
-    const prefix = vitals.size > 1 ? `${fleet}: ` : '';
-    const shown = items.map(({ name, user, cron, timeZone, type, paused, nextAt }): Cell[] => [
-      { text: clean(`${prefix}${name}${user === undefined ? '' : ` of ${user}`}`) },
-      { text: clean(type) },
-      { text: clean(`${cron} (${timeZone})`) },
-      { text: paused ? 'paused' : nextAt === null ? 'none' : new Date(nextAt).toISOString() },
-    ]);
-    const more: Cell = { text: `${prefix}and ${total - items.length} more`, tone: 'dim' };
-    return total > items.length ? [...shown, [more]] : shown;
-  });
-  const head = ['schedules', 'sends', 'cron', 'next tick'].map((text): Cell => ({ text, tone: 'dim' }));
-  return rows.length === 0 ? [] : table(style, [head, ...rows], [1, 2, 0], 0);
+  const groups = Array.from(vitals, ([fleet, { schedules: { total, items } = { total: 0, items: [] } }]) => ({
+    prefix: vitals.size > 1 ? `${fleet}: ` : '',
+    items,
+    more: total - items.length,
+  }));
+  return scheduleTable(style, groups);
 }
 
 function hostCells(name: string, { state, pid, asOf }: HostRow): Cell[] {

@@ -9,6 +9,7 @@ import { LETTER_GROUP_ROUTES } from './fleets/dead-letter-groups.ts';
 import { EVENT_ROUTES } from './events.ts';
 import { FLEET_ROUTES } from './fleets/fleets.ts';
 import { FLEET_MESSAGE_ROUTES } from './fleets/fleets-messages.ts';
+import { SCHEDULE_ROUTES } from './fleets/schedules.ts';
 import { MEMBER_TEXT_ROUTES } from './member-texts.ts';
 import { MEMBER_ROUTES } from './members.ts';
 import { MEMORY_CHANGE_ROUTES } from './memory-changes.ts';
@@ -36,6 +37,7 @@ export const ROUTES: readonly Route[] = [
   ...CALLBACK_ROUTES,
   ...EVENT_ROUTES,
   ...OUTPUT_ROUTES,
+  ...SCHEDULE_ROUTES,
   ...USER_ROUTES,
   ...CONVERSATION_ROUTES,
   ...MEMORY_CHANGE_ROUTES,

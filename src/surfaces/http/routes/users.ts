@@ -65,6 +65,7 @@ export const USER_ROUTES: readonly Route[] = [
       journaled: Type.Integer(),
       entries: Type.Integer(),
       memories: Type.Integer(),
+      schedules: Type.Array(Type.String(), { description: 'The names of their schedules, which are deleted' }),
       commonMemories: Type.Array(Type.String(), {
         description: 'The ids of the common memories that their messages wrote, and that remain',
       }),
@@ -91,7 +92,13 @@ export const USER_ROUTES: readonly Route[] = [
     response: Type.Object({
       user: Type.String(),
       report: Type.Optional(
-        Type.Object({}, { additionalProperties: true, description: 'Their data in plain sections, to hand to the user' }),
+        Type.Object(
+          {
+            schedules: Type.Optional(Type.Array(Type.Object({ name: Type.String() }, { additionalProperties: true }))),
+            spending: Type.Object({ tokens: Type.Number(), usd: Type.Number() }),
+          },
+          { additionalProperties: true, description: 'Their data in plain sections, to hand to the user' },
+        ),
       ),
       messages: List,
       states: List,

@@ -6,6 +6,7 @@ import type { TObject, TSchema } from 'typebox';
 import { COMMENT_CHARS_MAX, type MessageInfo, type StreamEvent } from '../../../features/fleet/engine/index.ts';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
+import { ProblemError } from '../../../platform/problem.ts';
 import { typeNamed } from '../../shared/contract-names.ts';
 import { iso } from '../../shared/iso-time.ts';
 import { ApiError, notFound } from '../errors.ts';
@@ -87,6 +88,14 @@ export const USER_TOKEN_ROUTES: readonly Route[] = [
   }),
   decisionRoute('approveMessage', 'approve'),
   decisionRoute('rejectMessage', 'reject'),
+  limited('listSchedules', { query: ['q', 'cursor', 'limit'] }, (_, forward) => forward()),
+  ...['pauseSchedule', 'resumeSchedule', 'deleteSchedule'].map((id) =>
+    limited(id, { body: ['name'] }, (_, forward) =>
+      forward().catch((error: unknown) => {
+        throw error instanceof ProblemError && error.problem.kind === 'missing' ? notFound('there is no such schedule') : error;
+      }),
+    ),
+  ),
   route({
     id: 'listOwnMemories',
     method: 'GET',

@@ -41,6 +41,7 @@ import {
   personSession,
   type StreamTotals,
   STATE_TABLE,
+  statePrefix,
 } from '../core/index.ts';
 import { namesUsers } from '../core/plan.ts';
 import { matchesSignal } from '../core/handlers/waits.ts';
@@ -53,6 +54,7 @@ import { readParts, searchAttribute } from './message-parts.ts';
 import { aName } from '../operations/operations.ts';
 import { acceptPayload, loadPayload } from '../storage/payloads.ts';
 import { readState } from '../storage/state-text.ts';
+import type { StateAccess } from '../storage/state-update.ts';
 import { type FlowPort, readAll } from '../port.ts';
 import {
   acceptSendOptions,
@@ -343,6 +345,17 @@ export class FlowClient {
       }
       return states;
     });
+  }
+
+  /** For `updateState`. */
+  get states(): StateAccess {
+    const port = this.#port;
+    return {
+      blobs: port.blobs,
+      read: (owner) => this.guard(async () => (await readAll(port, STATE_TABLE, statePrefix(owner))).map(({ value }) => value)),
+      // The request comes from no handler's run, so `key` and `run` are placeholders.
+      replace: (request) => this.guard(() => port.report([{ ...request, key: '', run: 0 }])),
+    };
   }
 
   readHolder(key: string, token: string): Promise<HolderState> {

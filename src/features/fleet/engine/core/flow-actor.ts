@@ -59,7 +59,7 @@ import { INSTANCE_TABLE, KEY_TABLES, KEY_TIMER } from './limits/key-limits.ts';
 import { RESULT_READ } from './handlers/message-requests.ts';
 import { type OpenPart, openParts } from './reports/open-parts.ts';
 import { ORIGIN_TABLE, Origins } from './origins.ts';
-import { ADDRESSED_PREFIX, findAmbiguity, FLOW_ACTOR, findPlanProblems } from './plan.ts';
+import { ADDRESSED_PREFIX, findAmbiguity, FLOW_ACTOR, FLOW_RECORD_VERSION, findPlanProblems } from './plan.ts';
 import { RateAllowance, RATE_TABLE, type RateRecord } from './limits/rate.ts';
 import { makeReceipt } from './receipt.ts';
 import { COLD_KEY_TABLE, COLD_RETAINED_TABLE, RETAINED_TABLE } from './retention/retained.ts';
@@ -70,6 +70,7 @@ import { SPENDING_HEAD_TABLE, SPENDING_TABLE, USER_SPENDING_TABLE } from './limi
 import { SPAN_TABLE, SPAN_TIMER, WANT_TABLE } from './partitions/spans.ts';
 import type { FlowMessage } from './handlers/run-payload.ts';
 import { STATE_TABLE, STATE_USE_TABLE, STATEFUL_TABLE } from './state.ts';
+import { REPLACE_READ, StateReplacements } from './state-replacement.ts';
 import { type FlowStatus, type Outline, buildOutline, inputCapacity, buildFlowStatus, COUNT_TABLE } from './reports/status.ts';
 import { type Report, type SignalState, STEP_TABLE } from './handlers/steps.ts';
 import { OUTBOUND_TABLE, STREAM_TABLE, type StreamTotals, type Transfer, type TransferBatch } from './partitions/streams.ts';
@@ -139,7 +140,7 @@ export interface FlowQueries {
 
 export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<FlowQueries>> {
   readonly name: string = FLOW_ACTOR;
-  readonly recordVersion = 3;
+  readonly recordVersion: number = FLOW_RECORD_VERSION;
   /** Each activity begins new work, so no handler starts during a freeze. */
   readonly startsWork = true;
   readonly contracts: readonly Contract[];
@@ -150,6 +151,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
   readonly #runs: HandlerRuns;
   readonly #erasure: Erasure;
   readonly #expiry: Expiry;
+  readonly #replacements: StateReplacements;
   readonly #origins = new Origins();
 
   constructor(options: FlowActorOptions) {
@@ -161,6 +163,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     this.#runs = new HandlerRuns(this.#work);
     this.#erasure = new Erasure(this.#work, this.#runs.breakers);
     this.#expiry = new Expiry(this.#work, this.#runs.states);
+    this.#replacements = new StateReplacements(this.#work, this.#runs.states);
     const publicContracts = [flow.TakeIntent, flow.TakeAnyIntent, flow.LookIntent, flow.ApproveIntent];
     const commands = options.partition === undefined ? COMMANDS : [...COMMANDS, ...PARTITION_COMMANDS];
     this.contracts = [...publicContracts, ...commands, ...this.#work.contracts.values()];
@@ -244,7 +247,8 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
       }
     }
 
-    out.put('outline', FLOW_ACTOR, { ...this.#outline, ...this.#expiry.load(outline, now) });
+    const { schedules } = this.#options;
+    out.put('outline', FLOW_ACTOR, { ...this.#outline, ...(schedules && { schedules }), ...this.#expiry.load(outline, now) });
     if (wasClosed) out.put(STOPPED_TABLE, FLOW_ACTOR, null);
     for (const [name, queue] of work.lines) {
       if (queue.agent.rateLimit !== undefined && work.partition === undefined) {
@@ -346,6 +350,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
   #report(report: Report | OutputRelease, context: Context, out: ColdEffects): void {
     if (report.do === 'erase') this.#erasure.handle(report, context, out);
     else if (report.do === 'expire') this.#expiry.handle(report, context.now, out);
+    else if (report.do === 'replace-state') this.#replacements.handle(report, out);
     else if (report.do === 'release-outputs') this.#work.archive.releaseOutputs(report.through, context.now, out);
     else this.#runs.report(report, context, out);
   }
@@ -409,6 +414,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     const work = this.#work;
     const { key, records } = input;
     if (key.startsWith(ERASURE_READ)) return this.#erasure.read(input, context, out);
+    if (key.startsWith(REPLACE_READ)) return this.#replacements.read(input, out);
     if (key.startsWith(TURN_READ)) return this.#expiry.dropViews(withoutTurns(records), context.now, out);
     if (key.startsWith(EXPIRE_READ)) return this.#expiry.read(input, context.now, out);
     if (key.startsWith(RESULT_READ)) return work.requests.read(input, out);

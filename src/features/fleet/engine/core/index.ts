@@ -84,6 +84,8 @@ export {
   CALL_AGENT,
   receivedTypes,
   FLOW_ACTOR,
+  FLOW_RECORD_VERSION,
+  type OutlinedSchedule,
   type BreakerOptions,
   type Debounce,
   type KeyLimit,
@@ -165,7 +167,11 @@ export {
   type StatePart,
   statePrefix,
   stateKey,
+  type StateReplacement,
+  type States,
+  type stateVersion,
 } from './state.ts';
+export { REPLACE_READ } from './state-replacement.ts';
 export {
   type AgentStatus,
   type Counts,

@@ -18,6 +18,20 @@ export const BROKER_AGENT = 'skein-shards';
 /** The system agent of the schedules that are set at run time. It emits only the flow's own inputs. */
 export const SCHEDULES_AGENT = 'skein-stored-schedules';
 
+/** The version of the flow actor's record format. */
+export const FLOW_RECORD_VERSION = 3;
+
+/** A schedule of a fleet's definition, as the stored outline lists it. */
+export type OutlinedSchedule = {
+  readonly name: string;
+  readonly cron: string;
+  readonly timeZone: string;
+  readonly catchUp: 'latest' | 'all' | 'none';
+  readonly overlap?: 'skip';
+  /** The type of the contract that it sends. */
+  readonly type: string;
+};
+
 /** The contracts and limits of one agent. */
 export interface FlowAgent {
   /** Lower-case letters, digits and hyphens, such as `price-watch`. */

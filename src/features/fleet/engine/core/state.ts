@@ -5,8 +5,8 @@
  *
  * The owner of a state is `<agent>/<lane>`, where the lane is the ordering key as canonical JSON.
  */
-import { type Json, sha256Hex } from '../../../../core/kernel/index.ts';
-import type { TableOf } from '../../../../core/ports/index.ts';
+import { canonicalJson, type Json, sha256Hex } from '../../../../core/kernel/index.ts';
+import type { AuditEntry, TableOf } from '../../../../core/ports/index.ts';
 import type { Effects } from './tables.ts';
 
 export const STATE_TABLE: TableOf<'state', StatePart> = 'state';
@@ -42,6 +42,25 @@ export interface StateChange {
   readonly part?: StatePart;
 }
 
+/** A request to change a state from outside its handler. See `state-replacement.ts`. */
+export interface StateReplacement {
+  readonly do: 'replace-state';
+  readonly agent: string;
+  /** The ordering key, as canonical JSON. */
+  readonly lane: string;
+  /** The hash of the user whose state it is, by which an erasure finds this request in the journal. */
+  readonly user?: string;
+  /** The `stateVersion` of what it replaces. */
+  readonly version: string;
+  readonly change: StateChange;
+  /** It is committed together with the change. */
+  readonly entry: AuditEntry;
+}
+
+export function stateVersion(parts: readonly (StatePart | Json)[]): string {
+  return sha256Hex(canonicalJson(parts));
+}
+
 const LANE_CHARS_MAX = 512; // PostgreSQL indexes keys of at most 2,704 bytes
 
 /** The `owner` under which the state of an agent and a lane is stored. A long lane is hashed. */
@@ -73,7 +92,7 @@ export class States {
   }
 
   /** Applies a change to a state that currently has `count` parts. */
-  change(owner: string, { index, part }: StateChange, count: number, out: Effects): void {
+  change(owner: string, { index, part }: StateChange, count: number, out: Pick<Effects, 'put'>): void {
     out.put(STATE_TABLE, stateKey(owner, index), part ?? null);
     for (let stale = index + 1; stale < count; stale++) out.put(STATE_TABLE, stateKey(owner, stale), null);
     const agent = owner.slice(0, owner.indexOf('/'));

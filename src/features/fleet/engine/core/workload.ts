@@ -36,7 +36,16 @@ import type { Lifecycle, Route } from './lifecycle.ts';
 import { MessageRequests } from './handlers/message-requests.ts';
 import { AgentQueue } from './limits/agent-queue.ts';
 import { Partition, type PartitionOptions } from './partitions/partition.ts';
-import { CALL_AGENT, consumersByAgent, FLOW_ACTOR, type FlowAgent, type FlowPlan, namesUsers, offerersByType } from './plan.ts';
+import {
+  CALL_AGENT,
+  consumersByAgent,
+  FLOW_ACTOR,
+  type FlowAgent,
+  type FlowPlan,
+  namesUsers,
+  offerersByType,
+  type OutlinedSchedule,
+} from './plan.ts';
 import { ColdRetained } from './retention/cold-retained.ts';
 import { Recovery } from './recovery.ts';
 import { isQueued, MessageRouter } from './routing.ts';
@@ -74,6 +83,8 @@ export interface FlowActorOptions extends FlowPlan {
   readonly keepResultsMs?: number | undefined;
   /** How long a state is kept after its last message. Default: without a limit. */
   readonly idleStateMs?: number | undefined;
+  /** The schedules of the fleet's definition. The actor only stores them, so that a stopped fleet can list them. */
+  readonly schedules?: readonly OutlinedSchedule[] | undefined;
   /** Whether to write events to `EVENT_TABLE`. */
   readonly hasEvents?: boolean;
   /** Present if the flow is a partition of a fleet in a cluster. */

@@ -57,6 +57,7 @@ export interface FlowInternals {
   readonly systemOutputs?: readonly Contract[] | undefined;
   /** The `idleStateMs` of the fleet's retention. */
   readonly idleStateMs?: number | undefined;
+  readonly schedules?: FlowActorOptions['schedules'];
   /** Keeps outputs beyond `keepOutputs` until they are released. A fleet's sinks need that. */
   readonly holdsOutputs?: boolean | undefined;
   /** Unless it encrypts everything: the names of the fields that it does encrypt. It refuses contracts that list others. */
@@ -138,6 +139,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
     holdsOutputs: options.holdsOutputs,
     keepResultsMs,
     idleStateMs: options.idleStateMs,
+    schedules: options.schedules,
     hasEvents: onEvent !== undefined,
     partition: options.partition,
     wallClock: options.wallClock,

@@ -11,8 +11,8 @@ import { awaitPruning, readLedgerLength } from './retention.ts';
 import { SqliteStore } from '../sqlite-store.ts';
 
 /** A store that a command has opened in place of its host. */
-export interface ClosedStore {
-  readonly store: SqliteStore;
+export interface ClosedStore<Kind = SqliteStore> {
+  readonly store: Kind;
   /** Resolves once the commit is durable. */
   readonly commit: (writes: readonly RecordWrite[], entries: readonly AuditEntry[]) => Promise<void>;
 }

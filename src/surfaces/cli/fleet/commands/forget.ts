@@ -35,6 +35,10 @@ export async function forgetCommand(flags: Parsed, surface: Surface): Promise<Re
         const counts = `${plural(messages, 'message')}, ${plural(records, 'record')} and ${plural(memories, 'memory', 'memories')}`;
         return `${style.paint('strong', fleet)}  ${messages + records + memories === 0 ? 'holds nothing under this id' : `erased ${counts}`}`;
       }),
+      // oxlint-disable-next-line typescript/no-useless-default-assignment -- a node of a lower format omits them
+      ...fleets.flatMap(({ fleet, schedules = [] }) =>
+        schedules.map((name) => `${style.paint('strong', fleet)}  deleted the schedule ${clean(name)}`),
+      ),
       ...unreached.map((detail) => style.paint('alarm', `not erased: ${clean(detail)}`)),
       ...[...new Set(fleets.flatMap(({ outOfReach }) => outOfReach))].map((what) => style.paint('dim', `out of reach: ${what}`)),
     ],

@@ -62,6 +62,22 @@ export const FleetRow = Type.Object(
 
 export const FleetList = Type.Object({ ...Page(FleetRow).properties, notes: Notes }, { title: 'FleetList' });
 
+export const FleetSchedule = Type.Object(
+  {
+    name: Text,
+    user: Type.Optional(Text),
+    cron: Text,
+    timeZone: Text,
+    catchUp: Type.Enum(['latest', 'all', 'none']),
+    overlap: Type.Optional(Type.Literal('skip')),
+    type: Text,
+    paused: Type.Boolean(),
+    nextAt: MaybeCount,
+    defined: Type.Boolean({ description: "Whether the fleet's code defines it, so that it cannot be deleted" }),
+  },
+  { title: 'FleetSchedule' },
+);
+
 /**
  * One fleet with its agents and, in a cluster, its nodes and partitions. `sloMs` is an agent's p95 latency target. A canary's
  * state `trying` means that it is still on trial.
@@ -118,23 +134,7 @@ export const FleetDetail = Type.Object(
       Type.Object(
         {
           total: Count,
-          items: Type.Array(
-            Type.Object(
-              {
-                name: Text,
-                user: Type.Optional(Text),
-                cron: Text,
-                timeZone: Text,
-                catchUp: Type.Enum(['latest', 'all', 'none']),
-                overlap: Type.Optional(Type.Literal('skip')),
-                type: Text,
-                paused: Type.Boolean(),
-                nextAt: MaybeCount,
-                defined: Type.Boolean(),
-              },
-              { title: 'FleetSchedule' },
-            ),
-          ),
+          items: Type.Array(FleetSchedule),
         },
         { description: 'The first ten schedules and their total, while the fleet runs and has any' },
       ),

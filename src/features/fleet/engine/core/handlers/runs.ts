@@ -295,6 +295,7 @@ export class HandlerRuns {
     switch (report.do) {
       case 'erase':
       case 'expire':
+      case 'replace-state':
       case 'trace':
         return;
       case 'note':

@@ -14,6 +14,7 @@ import type { TableOf } from '../../../../../core/ports/index.ts';
 import type { Spend, SpendDetails } from '../limits/budgets.ts';
 import type { PendingCost } from '../limits/reservations.ts';
 import type { ErasureRequest } from '../retention/erasure-request.ts';
+import type { StateReplacement } from '../state.ts';
 import type { ExpiryRequest } from '../retention/expiry-request.ts';
 import type { Attributes, InputOptions } from '../input-options.ts';
 import type { StateChange } from '../state.ts';
@@ -257,6 +258,8 @@ export type StepRequest =
   | ErasureRequest
   /** Sent by a fleet's retention, not by a run. */
   | ExpiryRequest
+  /** Sent by `updateState`, not by a run. */
+  | StateReplacement
   /** `start` sends a new, independent input to the flow (`ctx.start`). The operation's result is the id of that input. */
   | (Operation & { readonly do: 'start'; readonly type: string; readonly data: Json; readonly options: InputOptions })
   | (Operation & { readonly do: 'address'; readonly request: MessageRequest })

@@ -1,4 +1,4 @@
-/** The page of one fleet or flow: its key figures, and tabs for its agents, messages, users and cluster. */
+/** The page of one fleet or flow: its key figures, and tabs for its agents, messages, users, schedules and cluster. */
 import { estimateSuffix } from '../../../../../core/kernel/cost-estimate.ts';
 import {
   type Column,
@@ -24,6 +24,7 @@ import {
 import { Agents } from './fleets-agents.tsx';
 import { Messages, SendMessage } from './fleets-messages.tsx';
 import { badge, type CountedState, type Counts, count, type Fleet, fleetBadge, messagesLink, notices } from './fleets-parts.tsx';
+import { Schedules } from './fleets-schedules.tsx';
 import { useFleetSpending } from '../spending-summary.tsx';
 import { UserList } from '../user/user-list.tsx';
 
@@ -39,6 +40,7 @@ export function FleetView({ params: { fleet: name }, query }: ViewProps<'fleet'>
     { id: 'agents', label: 'Agents' },
     { id: 'messages', label: 'Messages' },
     { id: 'users', label: 'Users' },
+    { id: 'schedules', label: 'Schedules', count: data?.schedules && formatInteger(data.schedules.total) },
     ...(data?.kind === 'cluster' ? [{ id: 'cluster', label: 'Cluster' }] : []),
   ];
   const counter = (label: string, state: CountedState, tone?: Stat['tone']): Stat => ({
@@ -64,10 +66,17 @@ export function FleetView({ params: { fleet: name }, query }: ViewProps<'fleet'>
         ]}
       />
       {one.connectors.length > 0 && renderConnectors(one)}
-      {one.schedules && renderSchedules(one.schedules)}
     </>
   );
   const isMissing = fleet.problem?.status === 404;
+  const renderTab = (): View | undefined => {
+    if (tab === 'messages') return <Messages name={name} fleet={data} query={query} />;
+    if (tab === 'users') return <UserList fleet={name} />;
+    if (tab === 'schedules') return <Schedules fleet={name} />;
+    return (
+      data && (tab === 'cluster' && data.kind === 'cluster' ? renderCluster(data) : <Agents fleet={data} rateOf={formatRate} />)
+    );
+  };
   return (
     <>
       <PageHeader title={name} trail={[['Fleets', link('/fleets')]]} status={data && fleetBadge(data.state)}>
@@ -76,12 +85,7 @@ export function FleetView({ params: { fleet: name }, query }: ViewProps<'fleet'>
       </PageHeader>
       <Load of={fleet}>{figures}</Load>
       {!isMissing && <Tabs tabs={tabs} />}
-      {tab === 'messages'
-        ? !isMissing && <Messages name={name} fleet={data} query={query} />
-        : tab === 'users'
-          ? !isMissing && <UserList fleet={name} />
-          : data &&
-            (tab === 'cluster' && data.kind === 'cluster' ? renderCluster(data) : <Agents fleet={data} rateOf={formatRate} />)}
+      {!isMissing && renderTab()}
     </>
   );
 }
@@ -132,21 +136,6 @@ function renderConnectors({ connectors }: Fleet): View {
   return (
     <Panel title="Sources and sinks">
       <Table label="Sources and sinks" rows={connectors} columns={columns} />
-    </Panel>
-  );
-}
-
-function renderSchedules({ total, items }: NonNullable<Fleet['schedules']>): View {
-  const columns: readonly Column<(typeof items)[number]>[] = [
-    { title: 'Name', cell: ({ name }) => name },
-    { title: 'User', cell: ({ user }) => user },
-    { title: 'Sends', cell: ({ type }) => type },
-    { title: 'Cron', cell: ({ cron, timeZone }) => `${cron} (${timeZone})` },
-    { title: 'Next tick', cell: ({ paused, nextAt }) => (paused ? 'paused' : <Time at={nextAt} />) },
-  ];
-  return (
-    <Panel title={total > items.length ? `Schedules: the first ${items.length} of ${formatInteger(total)}` : 'Schedules'}>
-      <Table label="Schedules" rows={items} columns={columns} />
     </Panel>
   );
 }

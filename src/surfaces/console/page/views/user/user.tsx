@@ -1,4 +1,4 @@
-/** One end user of a fleet: their conversations, messages, memories, approvals and spending, and the export and erasure of their data. */
+/** One end user of a fleet: their conversations, messages, memories, approvals, schedules and spending, and the export and erasure of their data. */
 import {
   Action,
   Empty,
@@ -19,10 +19,13 @@ import {
   type View,
   type ViewProps,
   escapeInvisible,
+  formatDollars,
   formatInteger,
+  plural,
 } from '../../ui.ts';
 import { DeadLetterGroups } from '../fleets/dead-letters.tsx';
 import { notices, whyUnreachable } from '../fleets/fleets-parts.tsx';
+import { Schedules } from '../fleets/fleets-schedules.tsx';
 import { DataSearch, NoIndexedMatch } from '../search/search-data.tsx';
 import { FilterBar, StateFilter, useFilter } from '../search/search-filters.tsx';
 import { MessageTable } from '../search/search-results.tsx';
@@ -36,6 +39,7 @@ const TABS = [
   { id: 'messages', label: 'Messages', Body: UserMessages },
   { id: 'memories', label: 'Memories', Body: UserMemories },
   { id: 'approvals', label: 'Approvals', Body: UserApprovals },
+  { id: 'schedules', label: 'Schedules', Body: Schedules },
   { id: 'spending', label: 'Spending', Body: ({ fleet, user }: UserProps): View => <SpendingSummary filter={{ fleet, user }} /> },
 ] as const;
 
@@ -47,7 +51,7 @@ export function UserView({ params: { fleet }, query: { user = '', tab } }: ViewP
       <PageHeader
         title="User"
         trail={trailTo(fleet)}
-        lede="The conversations, memories, approvals and spending of one end user."
+        lede="The conversations, memories, approvals, schedules and spending of one end user."
       />
       <div class="row">
         <Search label="User id" param="user" />
@@ -69,7 +73,7 @@ function User({ fleet, user, tab }: UserProps & { readonly tab: string | undefin
   // Downloads the user's data as a file. `unreached` lists the places that could not be read.
   const exportData = async (): Promise<void> => {
     const data = await post('/fleets/{fleet}/users/export', { fleet }, { user });
-    download(`${fleet}-user.json`, JSON.stringify(data, null, 2));
+    download(exportFileName(fleet, user), JSON.stringify(data, null, 2));
     const title = data.unreached.length === 0 ? 'Exported' : 'The export is incomplete';
     setReport(
       <Panel title={title}>
@@ -79,6 +83,9 @@ function User({ fleet, user, tab }: UserProps & { readonly tab: string | undefin
             Messages: formatInteger(data.messages.length),
             States: formatInteger(data.states.length),
             Memories: formatInteger(data.memories.length),
+            Schedules: listNames(data.report?.schedules?.map(({ name }) => name)),
+            Spending:
+              data.report && `${formatDollars(data.report.spending.usd)}, ${plural(data.report.spending.tokens, 'token')}`,
           }}
         />
       </Panel>,
@@ -92,7 +99,7 @@ function User({ fleet, user, tab }: UserProps & { readonly tab: string | undefin
     <>
       <p>
         This cancels the open messages of <b>{escapeInvisible(user)}</b> in {fleet}, and erases their memories, messages, steps,
-        state, outputs and dead letters, also from the history. It cannot be undone. Other fleets are not changed.
+        state, schedules, outputs and dead letters, also from the history. It cannot be undone. Other fleets are not changed.
       </p>
       <label class="field">
         Type “erase” to confirm
@@ -142,7 +149,7 @@ function UserMessages({ fleet }: UserProps): View {
  * erasure never covers, such as earlier backups.
  */
 function ErasureReport({ erasure }: { readonly erasure: Schema<'ForgetUserResponse'> }): View {
-  const { messages, memories, records, journaled, entries, unreached, outOfReach } = erasure;
+  const { messages, memories, schedules, records, journaled, entries, unreached, outOfReach } = erasure;
   const outcome = messages + memories + records + journaled + entries === 0 ? 'Nothing was stored under this id' : 'Erased';
   return (
     <Panel title={unreached.length === 0 ? outcome : 'The erasure is incomplete'}>
@@ -153,6 +160,7 @@ function ErasureReport({ erasure }: { readonly erasure: Schema<'ForgetUserRespon
         of={{
           'Messages and dead letters': formatInteger(messages),
           Memories: formatInteger(memories),
+          Schedules: listNames(schedules),
           'Stored records': formatInteger(records),
           'Journal parts': formatInteger(journaled),
           'Ledger entries': formatInteger(entries),
@@ -169,6 +177,16 @@ function trailTo(fleet: string): [label: string, href: string][] {
     ['Fleets', link('/fleets')],
     [fleet, link(path`/fleets/${fleet}`, { tab: 'users' })],
   ];
+}
+
+function listNames(names: readonly string[] = []): string | false {
+  return names.length > 0 && escapeInvisible(names.join(', '));
+}
+
+/** For example, `shop-ann_example.com-2030-01-31T09-00-00.000Z.json`. Every file system accepts its characters and its length. */
+function exportFileName(fleet: string, user: string): string {
+  const id = Array.from(user.replaceAll(/[^\p{L}\p{N}.-]+/gu, '_')).slice(0, 30);
+  return `${fleet}-${id.join('')}-${new Date().toISOString().replaceAll(':', '-')}.json`;
 }
 
 function download(name: string, text: string): void {

@@ -1,0 +1,82 @@
+/** Changes an agent's state without running its handler, in a flow that is running or in a store that no host has open. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { canonicalJson, type Json, SkeinError } from '../../../../core/kernel/index.ts';
+import type { RecordWrite, Store } from '../../../../core/ports/index.ts';
+import { parseRecordValue } from '../../../../core/ports/tables.ts';
+import type { Blobs } from '../../../../runtime/embedded/index.ts';
+import type { ClosedStore } from '../../../../runtime/embedded/store/pruning/prune-closed.ts';
+import { FLOW_ACTOR, FLOW_RECORD_VERSION } from '../core/plan.ts';
+import {
+  PARTS_MAX,
+  STATE_TABLE,
+  stateOwner,
+  type StatePart,
+  statePrefix,
+  type StateReplacement,
+  States,
+  stateVersion,
+} from '../core/state.ts';
+import { readState, stateChange } from './state-text.ts';
+import { decodeValue, encodeValue } from './values.ts';
+
+const ATTEMPTS_MAX = 200;
+
+/** The states of one partition. `replace` may do nothing; see `state-replacement.ts`. */
+export interface StateAccess {
+  readonly blobs: Blobs;
+  /** Returns only what is durable. */
+  read(owner: string): Promise<readonly StatePart[]>;
+  replace(request: StateReplacement): Promise<unknown>;
+}
+
+export interface StateUpdate<State> extends Pick<StateReplacement, 'agent' | 'user' | 'entry'> {
+  /** The ordering key. */
+  readonly key: string;
+  /** Returns the new state, or its argument once that is as it should be. Null stands for no state. */
+  readonly update: (state: State | null) => State | null;
+}
+
+/** Resolves once the update is durable, with whether there was a state before. */
+export async function updateState<State>(access: StateAccess, { key, update, ...request }: StateUpdate<State>): Promise<boolean> {
+  const lane = canonicalJson(key);
+  const what = `a state of the agent ${request.agent}`;
+  let existed: boolean | undefined;
+  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+    const parts = await access.read(stateOwner(request.agent, lane).owner);
+    const stored = await readState(access.blobs, parts, what);
+    const state = decodeValue(JSON.parse(stored.text ?? 'null') as Json) as State | null;
+    existed ??= state !== null;
+    const next = update(state);
+    if (next === state) return existed;
+
+    const change = await stateChange(access.blobs, stored, encodeValue(next, what), what);
+    await access.replace({ ...request, do: 'replace-state', lane, version: stateVersion(parts), change });
+    await sleep(attempt);
+  }
+  throw new SkeinError('timeout', `${what} was not changed, because its handler kept using it: try again`, { retryable: true });
+}
+
+/** Commits directly to the store, in place of the flow actor. Nothing else writes meanwhile, so there is nothing to compare. */
+export function closedStateAccess({ store, commit }: ClosedStore<Store>, blobs: Blobs): StateAccess {
+  const read: StateAccess['read'] = (owner) =>
+    new Promise((resolve, reject) => {
+      const query = { room: FLOW_ACTOR, table: STATE_TABLE, prefix: statePrefix(owner), limit: PARTS_MAX };
+      store.readRecords([query], (error, [records = []]) =>
+        error === null ? resolve(records.map(({ value }) => parseRecordValue(STATE_TABLE, value))) : reject(error),
+      );
+    });
+  return {
+    blobs,
+    read,
+    async replace({ agent, lane, change, entry }) {
+      const { owner } = stateOwner(agent, lane);
+      const writes: RecordWrite[] = [];
+      const put = (table: string, key: string, value: unknown): void => {
+        const text = value === null ? null : canonicalJson(value);
+        writes.push({ room: FLOW_ACTOR, table, key, version: FLOW_RECORD_VERSION, value: text });
+      };
+      new States().change(owner, change, (await read(owner)).length, { put });
+      await commit(writes, [entry]);
+    },
+  };
+}
