@@ -47,7 +47,7 @@ export const MEDIUM: readonly string[] = [
   'test/runtime/store/damage.test.ts',
   'test/runtime/supervisor/{confinement,supervisor}.test.ts',
   'test/surfaces/cli/{init,run}.test.ts',
-  'test/surfaces/http/routes.test.ts',
+  'test/surfaces/http/{routes,schedules}.test.ts',
   'test/tools/{rules,workflows}.test.ts',
 ];
 
@@ -57,7 +57,7 @@ export const SLOW: readonly string[] = [
   'examples/support-desk/fleet.test.ts',
   'examples/quorum-vote/main.test.ts',
   'test/public-api/{entry-points,full-disk,hostile-values,long-lists}.test.ts',
-  'test/features/fleet/{accepted-work,addressing,call-bids,call-faults,calls,client,client-operations,context-users,crashes,entities,failure-model,many-dead-letters,real-failures,flags,gather,memory,order-approvals,restored-data,restored-elsewhere,schedules,shared-state,stored-schedules,user-model,user-namespaces,user-scopes,work-ids,external/*,partition/partitions}.test.ts',
+  'test/features/fleet/{accepted-work,addressing,call-bids,call-faults,calls,client,client-operations,context-users,crashes,entities,failure-model,many-dead-letters,real-failures,flags,gather,memory,operated-schedules,order-approvals,restored-data,restored-elsewhere,schedules,shared-state,stored-schedules,user-model,user-namespaces,user-scopes,work-ids,external/*,partition/partitions}.test.ts',
   'test/{runtime/proxy/clients,features/forges/gitlab-polls}.test.ts',
   'test/features/fleet/engine/{approvals,calls,compensations,data,default-steps,explicit-identity,lost-waits,map,parallel-steps,plain-promises,recovery,retention,steps,storm-handlers}.test.ts',
   'test/runtime/store/prune.test.ts',
