@@ -4,6 +4,7 @@
 export { openRuns } from '../operations/repo/open.ts';
 export { hasFullSandbox } from '../platform/required-sandbox.ts';
 export type { Runs } from '../operations/repo/types.ts';
+export type { NextStep } from '../platform/next-step.ts';
 export type { Outcome, Problem } from '../platform/types.ts';
 export type { RunRequest, AgentChoice, CheckChoice } from '../features/run/types.ts';
 export type { Allowances } from '../platform/types.ts';

@@ -265,7 +265,7 @@ class TaskPublisher {
             kind: 'refused',
             what: `task ${task} fails the checks on a branch of its own`,
             next: this.#adviceForInseparable(task),
-            step: { action: 'reply', run: spec.run, task },
+            step: { action: 'reply', run, task },
             details,
           });
         }
