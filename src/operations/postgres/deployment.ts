@@ -52,7 +52,11 @@ export function postgresDeployment(location: Location, address: ConnectClusterOp
     async spending(range) {
       const [{ fleetSpending }, client] = await Promise.all([import('../spending-sources.ts'), dataLink()]);
       const { name } = client.fleet;
-      return fleetSpending(name, range, async () => (await (await flows()).openStoredFleet(client, name))?.source ?? null);
+      return fleetSpending(
+        name,
+        range,
+        async () => (await (await flows()).openStoredFleet(cluster, client, name))?.source ?? null,
+      );
     },
     flows: async () => (await flows()).openFlows(await link()),
     flowLogs: async () => (await flows()).openLogs(await dataLink()),

@@ -33,7 +33,7 @@ export async function eraseInCalledFleets(
       via: [...reached],
     });
     if (results === NOT_CALLED) return void notCalled.add(fleet);
-    const total = (field: keyof ErasedCounts): number => results.reduce((sum, one) => sum + one[field], 0);
+    const total = (field: Exclude<keyof ErasedCounts, 'schedules'>): number => results.reduce((sum, one) => sum + one[field], 0);
     const messages = total('messages');
     const records = total('records');
     const journaled = total('journaled');

@@ -253,7 +253,7 @@ export class UserData {
   /** Whether it is a `StateReplacement` of one of the user's states, or the record that the actor has read for that. */
   #quotesState({ do: action, user, table, key }: Readonly<Record<string, unknown>>): boolean {
     if (action === 'replace-state') return user === this.#subject.user;
-    return table === STATE_TABLE && this.#isLinkedState({ room: FLOW_ACTOR, table, key: String(key) });
+    return table === STATE_TABLE && this.#isLinkedState({ room: FLOW_ACTOR, table: STATE_TABLE, key: String(key) });
   }
 
   #isMentionedIn({ key, value }: StoredWrite): boolean {
