@@ -1871,7 +1871,7 @@ export interface paths {
         };
         readonly get?: never;
         readonly put?: never;
-        /** Reject a held change. The task's next attempt receives the comment */
+        /** Reject a held change, and start the task's next attempt with the comment. A run that has ended continues */
         readonly post: operations["rejectChange"];
         readonly delete?: never;
         readonly options?: never;

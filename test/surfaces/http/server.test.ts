@@ -79,7 +79,7 @@ test('parameters are converted and validated, with an error for each invalid one
     ['/echo/a', '{"n":1e999}', 'json', 400, 'too large'],
     ['/echo/a', Buffer.from([0x22, 0xff, 0x22]), 'json', 400, 'not UTF-8'],
     ['/echo/a', '{"n":1}', 'xml', 415, 'Content-Type'],
-    ['/echo/a', ' '.repeat(1024 * 1024 + 1), 'json', 413, '1048576 bytes'],
+    ['/echo/a', ' '.repeat(1024 * 1024 + 1), 'json', 413, 'the limit is 1 MiB'],
     ['/numbers', '', 'json', 405, 'does not accept POST'],
     ['/nothing', '', 'json', 404, '/openapi.json'],
   ] as const) {
