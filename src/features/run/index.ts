@@ -45,7 +45,8 @@ export { noteCall, readCaller, type RunCaller, updateCaller, writeCaller } from 
 export { ATTEMPTS_MAX, usageLimitWait } from './core/index.ts';
 export { costNotes } from './plan/cost-notes.ts';
 export { findShortfall, shortfallProblem, shortfallText } from './plan/cost-shortfall.ts';
-export { rejectionNote } from './task-rounds.ts';
+export { runHaltScopes } from './delivery/recheck.ts';
+export { countUnfinished, rejectionNote } from './task-rounds.ts';
 export { reviewerVariableProblem } from './plan/removed-settings.ts';
 export { notionalPriceNotes } from './plan/notional-prices.ts';
 export { RunWatch } from './monitoring.ts';

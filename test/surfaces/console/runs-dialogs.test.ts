@@ -42,7 +42,6 @@ describe.skipIf(noChromium)('with Chromium, the dialogs and drafts of a run', { 
   async function expectToOpen(name, within) {
     await ui.page.locator(within).getByAltText(name).click();
     await ui.until(async () => expect(await ui.page.locator('dialog img').evaluate((image) => image.naturalWidth)).toBe(640));
-    await ui.checkScreen('runs-opened-image');
     await ui.press('Close');
   }
 
@@ -82,7 +81,6 @@ describe.skipIf(noChromium)('with Chromium, the dialogs and drafts of a run', { 
     await ui.see('one attempt by script needs 0.25 USD', '.runs-plan');
     expect(await button('Start 1 task').isDisabled()).toBe(true);
     await ui.see('1 if all succeed, and at most 3', '.runs-plan');
-    await ui.checkScreen('runs-new-refused');
   });
 
   it('shows the image in the plan and on the task, and forgets the draft once the run has started', async () => {

@@ -112,7 +112,7 @@ function draftKey(subject: string): string {
 }
 
 async function discard(isDiscarded: (key: string) => boolean): Promise<void> {
-  const ofImages = await inImageStore((all) => all.getAllKeys()).catch(() => []);
+  const ofImages = await inImageStore((all) => all.getAllKeys()).catch((): IDBValidKey[] => []);
   const keys = new Set([...Object.keys(localStorage), ...ofImages.map(String)]);
   for (const key of [...keys].filter((one) => one.startsWith(PREFIX) && isDiscarded(one))) {
     localStorage.removeItem(key);

@@ -25,7 +25,7 @@ export function openFormDraft(subject: string): FormDraft {
 }
 
 /** Returns the `ref` for a form with uncontrolled fields. Without a draft, nothing is kept. */
-export function useDraftedForm(draft: FormDraft | undefined): RefObject<HTMLFormElement> {
+export function useDraftedForm(draft: FormDraft | undefined): RefObject<HTMLFormElement | null> {
   const ref = useRef<HTMLFormElement>(null);
   useLayoutEffect(() => (draft === undefined ? undefined : connect(ref.current!, draft)), [draft]);
   return ref;

@@ -141,6 +141,7 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
     response: Edited,
     async handle({ context, person, params, body }) {
       const text = formatReply(body);
+      const message = text === '' ? [] : [`--message=${text}`];
       const id = body.id ?? randomUUID();
       const { run, task } = params;
       await findTask(context, params);
@@ -148,7 +149,7 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
       return withUploadedImages(body.images, (attach) =>
         runDetached(context, {
           person,
-          args: ['reply', '--no-edits', `--id=${id}`, `--message=${text}`, ...attach, '--', run, task],
+          args: ['reply', '--no-edits', `--id=${id}`, ...message, ...attach, '--', run, task],
           effect: () => findRepliedTask(context, run, id),
         }),
       );

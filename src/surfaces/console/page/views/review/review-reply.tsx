@@ -169,8 +169,9 @@ async function send(task: TaskName, draft: ReplyDraft, onSent: OnSent): Promise<
   const sent = draft.value;
   const comments = sent.comments.filter(({ text }) => text.trim() !== '').map(({ change: _change, ...comment }) => comment);
   const body = { id: sent.id, text: sent.text.trim() === '' ? undefined : sent.text, comments };
-  if (body.text === undefined && comments.length + sent.images.length === 0)
+  if (body.text === undefined && comments.length + sent.images.length === 0) {
     throw new Error('Write a message or a comment first.');
+  }
   let message: string | undefined;
   if ('run' in task) await post('/runs/{run}/tasks/{task}/reply', task, { ...body, images: [...sent.images] });
   else message = (await post('/fleets/{fleet}/coding-agents/{agent}/tasks/{task}/reply', task, body)).id;
