@@ -2226,6 +2226,18 @@ export interface components {
             readonly askedBy?: string;
             readonly hash: string;
             readonly requestedAt: string;
+            /** @description The latest 16 rejections that have led up to this request, oldest first. A user token gets none */
+            readonly rejections?: readonly {
+                readonly by: string;
+                readonly comment: string;
+                readonly at: string;
+                /** @description False if it was about other data of the same contract */
+                readonly isSameRequest: boolean;
+                /** @description Absent if the handler has asked again by itself */
+                readonly retriedAt?: string;
+                /** @description Absent if a program has retried it */
+                readonly retriedBy?: string;
+            }[];
         };
         /** ApprovalDecision */
         readonly ApprovalDecision: {
@@ -4136,6 +4148,8 @@ export interface components {
             /** @description Refuses the decision unless the message has this hash */
             readonly hash?: string;
             readonly comment: string;
+            /** @description The end user and the model get the comment. Default: only staff do */
+            readonly tellUser?: boolean;
         };
         readonly ResolveMemoryConflictRequest: {
             /** @description An index into `sides` */

@@ -230,9 +230,10 @@ class Client:
         """Releases what waits. Raises `ApiError` with the code `not-waiting` if it was already decided."""
         self._http.request("POST", f"/approvals/{_segment(approval_id)}/approve", present(comment=comment))
 
-    def reject(self, approval_id: str, comment: str) -> None:
-        """Refuses what waits, for the reason `comment`. Raises as `approve` does."""
-        self._http.request("POST", f"/approvals/{_segment(approval_id)}/reject", {"comment": comment})
+    def reject(self, approval_id: str, comment: str, *, tell_user: bool = False) -> None:
+        """Refuses what waits, for the reason `comment`. Only with `tell_user` does the end user get it. Raises as `approve` does."""
+        told = {"tellUser": True} if tell_user else {}
+        self._http.request("POST", f"/approvals/{_segment(approval_id)}/reject", {"comment": comment, **told})
 
     def outputs(self, *, after: int | None = None, contracts: Sequence[str] = ()) -> Iterator[Output]:
         """Follows the fleet's outputs without end, each once. `after=0` starts at the earliest, and None at the next."""

@@ -119,7 +119,7 @@ export type {
 export type { SendOptions, SpendReport } from '../features/fleet/engine/index.ts';
 export type { TraceContext } from '../core/ports/index.ts';
 export { aiUsage, type TokenPrice } from '../features/fleet/engine/definition/usage.ts';
-export type { ApprovalRequest } from '../features/fleet/engine/approvals/approval-store.ts';
+export type { ApprovalRequest, EarlierRejection } from '../features/fleet/engine/approvals/approval-store.ts';
 export type { ModelUsage } from '../features/fleet/engine/definition/usage.ts';
 
 // # Messages and streams

@@ -53,9 +53,9 @@ export function filterApprovals(stored: StoredApprovals, isWanted: (id: string) 
 export async function decideApprovals(
   { flows, signers }: StoredApprovals,
   decision: 'approve' | 'reject',
-  { comment, key, person }: Signer & { readonly comment: string },
+  { comment, tellUser = false, key, person }: Signer & { readonly comment: string; readonly tellUser?: boolean },
 ): Promise<DecidedApproval[]> {
-  const options = { comment: comment.toWellFormed(), key, ...(person === undefined ? {} : { person }) };
+  const options = { comment: comment.toWellFormed(), tellUser, key, ...(person === undefined ? {} : { person }) };
   const decide = unwrap(openDecider(await signers(), decision, options));
   const requests = flows.flatMap((flow) => flow.records.map((record) => ({ flow, record })));
   const done: DecidedApproval[] = [];

@@ -188,11 +188,18 @@ export async function retryOrDropLetters(
 
 /** The host does not load its letters, so a mark tells it which ones have changed when it next opens. */
 function storedChange(record: StoredWrite, stored: host.DeadLetter, { action, person, from }: LetterCommand): StoredChange {
-  const { retryFrom: _, ...letter } = stored;
+  const { retryFrom: _from, retryBy: _by, ...letter } = stored;
   const isDrop = action === 'drop';
   const message = host.letterRoute(letter);
   const mark: host.DeadMark | null = isDrop ? message && { room: letter.room, message } : 'retry';
-  const value = isDrop ? null : canonicalJson({ ...letter, retry: true, ...(from === undefined ? {} : { retryFrom: from }) });
+  const value = isDrop
+    ? null
+    : canonicalJson({
+        ...letter,
+        retry: true,
+        ...(from === undefined ? {} : { retryFrom: from }),
+        ...(person === undefined ? {} : { retryBy: person }),
+      });
   return {
     write: { ...record, value },
     more: [

@@ -28,6 +28,7 @@ export const MEDIUM: readonly string[] = [
   'test/features/decide/learning.test.ts',
   'test/features/fleet/{commands,early-failures,held-budgets,in-application,ordinary-code,other-messages,reservations,step-failures}.test.ts',
   'test/features/fleet/mesh/resilience.test.ts',
+  'test/features/fleet/rejections.test.ts',
   'test/features/fleet/engine/{budgets,canary,command,replay-data,replay-lint,stored-values}.test.ts',
   'test/features/memory/{conflicts,notes,sync-auth,transfer,yjs}.test.ts',
   'test/features/run/{apply-change,evidence-settings,pull-request-template,secret-changes,task-change}.test.ts',

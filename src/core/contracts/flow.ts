@@ -89,6 +89,7 @@ const Approve = Type.Object(
     decision: Type.Union([Type.Literal('approve'), Type.Literal('reject')]),
     by: ShortText,
     comment: Type.String({ maxLength: 2000 }),
+    tellUser: Type.Optional(Type.Literal(true)),
     at: Time,
     publicKey: Sha256,
     signature: Type.String({ pattern: '^[0-9a-f]{128}$' }),
@@ -96,4 +97,4 @@ const Approve = Type.Object(
   closed,
 );
 /** An operator's signed decision about a message that waits for approval. */
-export const ApproveIntent: Contract<Static<typeof Approve>> = builtInContract('flow.intent.approve.v1', Approve);
+export const ApproveIntent: Contract<Static<typeof Approve>> = builtInContract('flow.intent.approve.v1', Approve, { minor: 1 });

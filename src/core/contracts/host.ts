@@ -70,8 +70,26 @@ export const RESTART_PREFIX = 'from:';
 
 /** The `from` of the `RestartDead` that resubmitted this message, or undefined if the message was not restarted. */
 export function retriedFrom({ session }: Envelope): string | undefined {
-  return session.startsWith(RESTART_PREFIX) ? session.slice(RESTART_PREFIX.length) : undefined;
+  const rest = withoutRetrier(session);
+  return rest.startsWith(RESTART_PREFIX) ? rest.slice(RESTART_PREFIX.length) : undefined;
 }
+
+/** If a person retries a letter that has `resume`, their name goes before the rest of the envelope's `session`. */
+const RETRIER = /^retrier:("(?:[^"\\]|\\.)*") /;
+
+export function withRetrier(session: string, person: string | undefined): string {
+  return person === undefined ? session : `retrier:${JSON.stringify(person)} ${session}`;
+}
+
+export function withoutRetrier(session: string): string {
+  return session.replace(RETRIER, '');
+}
+
+export function retriedBy({ session }: Envelope): string | undefined {
+  const quoted = RETRIER.exec(session)?.[1];
+  return quoted === undefined ? undefined : (JSON.parse(quoted) as string);
+}
+
 /** Discards a dead letter permanently and records that in the ledger. */
 export const DropDead: Contract<Static<typeof LetterKey>> = builtInContract('host.intent.drop-dead-letter.v1', LetterKey);
 
@@ -214,6 +232,8 @@ export interface DeadLetter extends Diagnosis {
   readonly retry?: true;
   /** Only with `retry`: the step from which to repeat work, as in the `from` of `RestartDead`. */
   readonly retryFrom?: string;
+  /** Only with `retry`: the person who has requested it. */
+  readonly retryBy?: string;
 }
 
 /**

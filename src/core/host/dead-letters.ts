@@ -22,7 +22,7 @@ const DETAIL_MAX = 4000;
 /** Selects the table of dead letters in a `StoreQuery`. */
 export const LETTERS: Pick<StoreQuery, 'room' | 'table'> = { room: host.HOST_ACTOR, table: host.DEAD_TABLE };
 
-type NewLetter = Omit<host.DeadLetter, 'reason' | 'detail' | 'at' | 'history' | 'triesTotal' | 'retry' | 'retryFrom'>;
+type NewLetter = Omit<host.DeadLetter, 'reason' | 'detail' | 'at' | 'history' | 'triesTotal' | 'retry' | 'retryFrom' | 'retryBy'>;
 
 export class DeadLetters {
   readonly index: LetterIndex = new LetterIndex();
@@ -125,7 +125,7 @@ export class DeadLetters {
   }
 
   /** Removes an operator's request for a retry from a letter, and changes nothing else. */
-  withdrawRetry({ retry: _retry, retryFrom: _from, ...letter }: host.DeadLetter, batch: Batch): void {
+  withdrawRetry({ retry: _retry, retryFrom: _from, retryBy: _by, ...letter }: host.DeadLetter, batch: Batch): void {
     batch.putText(host.HOST_ACTOR, HOST_RECORD_VERSION, host.DEAD_TABLE, letter.key, canonicalJson(letter));
     this.#changed(letter.key, letter, batch);
   }

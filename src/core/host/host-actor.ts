@@ -58,6 +58,11 @@ export interface HostActorParts {
   fire(key: string, now: Millis): void;
 }
 
+interface RetryRequest {
+  readonly from: string | undefined;
+  readonly person: string | undefined;
+}
+
 export class HostActor {
   readonly #parts: HostActorParts;
 
@@ -103,13 +108,14 @@ export class HostActor {
     }
 
     const isDrop = envelope.type === host.DropDead.type;
-    const refusal = isDrop ? null : this.#retry(letter, from, now, batch);
-    if (refusal !== null) return refusal;
-
     // A local operator's command arrives as a message from the host to itself, with the operator's name in `subject`. For any
     // other message the `source` is used, so that a peer cannot claim to be someone else.
     const isLocalOperator = envelope.source === envelope.audience && envelope.subject !== '';
-    const by = isLocalOperator ? envelope.subject : envelope.source;
+    const person = isLocalOperator ? envelope.subject : undefined;
+    const refusal = isDrop ? null : this.#retry(letter, { from, person }, now, batch);
+    if (refusal !== null) return refusal;
+
+    const by = person ?? envelope.source;
     const body = { letter: key, done: isDrop ? 'dropped' : 'retried', by, ...(from === undefined ? {} : { from }) };
     batch.audit({ kind: 'decision', body }, this.#parts.nextId(), host.letterMessageId(letter) ?? envelope.id, now);
     if (!isDrop) return null;
@@ -157,7 +163,7 @@ export class HostActor {
    * the ledger, and withdraws the request.
    */
   retryMarked(letter: host.DeadLetter, now: Millis, batch: Batch): void {
-    const refusal = this.#retry(letter, letter.retryFrom, now, batch);
+    const refusal = this.#retry(letter, { from: letter.retryFrom, person: letter.retryBy }, now, batch);
     if (refusal === null) return;
 
     this.#parts.letters.withdrawRetry(letter, batch);
@@ -166,8 +172,8 @@ export class HostActor {
   }
 
   /** Retries a dead letter, optionally from the handler step `from`. Returns null if it is queued again. */
-  #retry(letter: host.DeadLetter, from: string | undefined, now: Millis, batch: Batch): Refusal | null {
-    const futile = host.findFutileRetry(letter, from);
+  #retry(letter: host.DeadLetter, request: RetryRequest, now: Millis, batch: Batch): Refusal | null {
+    const futile = host.findFutileRetry(letter, request.from);
     if (futile !== null) return { reason: 'invalid', detail: futile };
 
     const { letters, nextId, witnessed } = this.#parts;
@@ -186,7 +192,7 @@ export class HostActor {
     }
 
     letters.pin(letter.key, letter);
-    const refusal = this.#redeliver(letter, from, now, batch);
+    const refusal = this.#redeliver(letter, request, now, batch);
     letters.unpin(letter.key);
     return refusal;
   }
@@ -229,7 +235,7 @@ export class HostActor {
     }
   }
 
-  #redeliver(letter: host.DeadLetter, from: string | undefined, now: Millis, batch: Batch): Refusal | null {
+  #redeliver(letter: host.DeadLetter, { from, person }: RetryRequest, now: Millis, batch: Batch): Refusal | null {
     const { admission, letters, delivery } = this.#parts;
     const scopes = [`room/${letter.room}`, ...this.#parts.haltScopes(letter.room, letter.audience)];
     const halted = admission.frozen() ?? admission.haltRefusal(scopes, admission.workPhase(letter.room));
@@ -250,9 +256,10 @@ export class HostActor {
       case 'in':
       case 'own': {
         const signed = JSON.parse(letter.bytes!) as Envelope;
-        // The envelope's `session` field tells the actor from which step to restart. The ttl of a retried message counts from
-        // now.
-        const session = from === undefined || letter.resume === undefined ? signed.session : host.RESTART_PREFIX + from;
+        // The envelope's `session` field tells the actor who retries, and from which step. The ttl of a retried message counts
+        // from now.
+        const restart = from === undefined ? signed.session : host.RESTART_PREFIX + from;
+        const session = letter.resume === undefined ? signed.session : host.withRetrier(restart, person);
         const data = letter.kind === 'own' ? withDefaults(admission.target(signed.type)?.contract, signed.data) : signed.data;
         const admitted = admission.admit({ ...signed, data, time: now, session }, now, letter.kind === 'own' ? null : signed);
         if (!admitted.ok) return admitted.refusal;

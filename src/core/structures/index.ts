@@ -52,6 +52,7 @@ export {
 } from './plain-names.ts';
 export { isStopWord } from './stop-words.ts';
 export type { DataField, dataFields, describeApproval, summarizeFields } from './data-summary.ts';
+export type { rejectionLines, ShownRejection } from './rejection-history.ts';
 export type { TOOL_TYPE, describeToolCall, toolArguments, ExactField } from './data-summary.ts';
 export type {
   Attributes,

@@ -121,6 +121,7 @@ export {
   estimateSwarm,
 } from './summary.ts';
 export { iso } from './iso-time.ts';
+export { withIsoRejections } from './rejections.ts';
 export { readRun, type RunStatus } from './reading.ts';
 export {
   costText,

@@ -17,6 +17,7 @@ import type { TaskSearch } from '../../operations/run-names.ts';
 import { ProblemError, unwrap } from '../../platform/problem.ts';
 import { attemptMarks, shownCommit, withoutShifted } from './diff-marks.ts';
 import { heldRecords, namedRecords, namedTasks } from './held-tasks.ts';
+import { withIsoRejections } from './rejections.ts';
 import { iso } from './iso-time.ts';
 import { taskDocument } from './summary.ts';
 import { isHeldForReproduction } from './summary-text.ts';
@@ -188,7 +189,7 @@ export function listMessages({ flows, unreadable }: StoredApprovals, flags: read
   const command = (verb: string, id: string): string => ['skein', verb, id, ...flags].join(' ');
   try {
     const approvals = pendingApprovals(flows).map((request) => ({
-      ...request,
+      ...withIsoRejections(request),
       summary: describeApproval(request),
       requestedAt: iso(request.requestedAt),
       approve: command('approve', request.id),

@@ -31,6 +31,15 @@ export interface PendingApproval {
   readonly user?: string;
   /** Its data, unless that is large. */
   readonly data?: unknown;
+  /** The rejections that have led up to it, with times in ISO 8601. A user token gets none. */
+  readonly rejections?: readonly {
+    readonly by: string;
+    readonly comment: string;
+    readonly at: string;
+    readonly isSameRequest: boolean;
+    readonly retriedAt?: string;
+    readonly retriedBy?: string;
+  }[];
 }
 
 /**
@@ -68,8 +77,8 @@ export interface HttpClient<C extends Contract = Contract>
   forUser(id: string): Pick<HttpClient<C>, UserMethodName>;
   /** Approves a pending request, in the name of the token's holder. */
   approve(approvalId: string, options?: { readonly comment?: string }): Promise<void>;
-  /** Rejects a pending request, with a reason. */
-  reject(approvalId: string, options: { readonly comment: string }): Promise<void>;
+  /** Rejects a pending request, with a reason. Only with `tellUser` do the end user and the model get it. */
+  reject(approvalId: string, options: { readonly comment: string; readonly tellUser?: boolean }): Promise<void>;
   /** Lists or searches the memories of the user whose token the client has. It needs a user token. */
   memories(query?: MemoryQuery): Promise<MemoryPage>;
 }

@@ -1,6 +1,7 @@
 /** Sends messages to a running fleet and follows them, for the MCP and A2A servers. It stores nothing, and cannot approve. */
 import { randomUUID } from 'node:crypto';
 import { copyJson, SkeinError, TimeoutError } from '../../../core/kernel/index.ts';
+import { withoutStaffText } from '../engine/core/staff-text.ts';
 import type { ApprovalRequest } from '../engine/index.ts';
 import type { FleetConnection } from './connection.ts';
 import type { ListedContract } from '../catalog/contract-list.ts';
@@ -89,13 +90,16 @@ export class MessageClient {
   async state(id: string, signal: AbortSignal, waitMs = 0): Promise<MessageState> {
     const outcome = await this.#waiters.outcome(id, waitMs, signal);
     if (outcome === null) {
-      const approvals = (await this.#readApprovals()).flatMap(({ correlation, ...rest }) => (correlation === id ? [rest] : []));
+      const approvals = (await this.#readApprovals())
+        .filter(({ correlation }) => correlation === id)
+        .map((request) => ({ id: request.id, reason: request.reason }));
       return approvals.length === 0 ? { id, state: 'pending' } : { id, state: 'held', approvals };
     }
-    if ('value' in outcome) return { id, state: 'completed', result: outcome.value };
+    if ('value' in outcome) return { id, state: 'completed', result: withoutStaffText(outcome.value) };
     const { code, reason, message } = outcome.error;
     if (!FAILURES.has(code)) throw decodeError(outcome.error);
-    return code === 'cancelled' ? { id, state: code } : { id, state: reason === 'denied' ? reason : 'failed', error: message };
+    if (code === 'cancelled') return { id, state: code };
+    return { id, state: reason === 'denied' ? reason : 'failed', error: withoutStaffText(message) };
   }
 
   /** Yields the current state and then each change, until the message has ended or `waitMs` have passed. */

@@ -42,7 +42,16 @@ export type {
   Spend,
 } from './core/index.ts';
 export { isSharedResult, parseStepKey, SharedValuesByItem, type StepEntry } from './storage/payloads.ts';
-export { CALLBACK_PREFIX, CHAT_USER_PERSON, isSystemAgent, matchesSignal, TOOL_TYPE, USER_TOKEN_PERSON } from './core/index.ts';
+export {
+  CALLBACK_PREFIX,
+  CHAT_USER_PERSON,
+  findToldRejection,
+  isSystemAgent,
+  matchesSignal,
+  TOOL_TYPE,
+  USER_TOKEN_PERSON,
+  withoutStaffText,
+} from './core/index.ts';
 export { describeFlow, type FlowDescription, type FlowEngine, type FlowInternals, guarded } from './definition/description.ts';
 export {
   aFlag,

@@ -15,6 +15,7 @@ import type { Backlog, BacklogRow, QueuedMessage } from '../backlog/table.ts';
 import { eraseInCalledFleets, NOT_CALLED } from './called-fleets.ts';
 import { learnedIds } from '../../../migrations/features/fleet/users/learned.ts';
 import { buildReport } from './report.ts';
+import { withoutStaff } from './staff-fields.ts';
 import { mergeTraces } from './signals.ts';
 import type {
   ErasureNote,
@@ -132,7 +133,7 @@ export async function exportUser(holders: Holders, id: string): Promise<UserExpo
   for (const [table, found] of parts.flatMap((part) => Object.entries(part.records))) {
     records[table] = [...(records[table] ?? []), ...found];
   }
-  const stored = {
+  const stored = withoutStaff({
     messages: distinct(parts.flatMap(({ messages }) => messages)).toSorted((a, b) => a.time - b.time),
     states: parts.flatMap(({ states }) => states),
     records,
@@ -140,7 +141,7 @@ export async function exportUser(holders: Holders, id: string): Promise<UserExpo
     entries: parts.flatMap(({ entries }) => entries),
     memories: distinct(memories.flat()),
     queued: (await Promise.all(queued.map((row) => row.message()))) as unknown as Json[],
-  };
+  });
   const calls = subject.agent.includes(CALL_AGENT) ? [CALLED_ELSEWHERE] : [];
   return {
     user: id,

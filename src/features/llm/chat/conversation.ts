@@ -8,7 +8,7 @@
 import { randomUUID } from 'node:crypto';
 import { getField, is, type Json, type OptionRule, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { CHAT_USER_PERSON } from '../../fleet/engine/core/approvals.ts';
+import { CHAT_USER_PERSON } from '../../fleet/engine/core/staff-text.ts';
 import { userKey } from '../../../core/protocol/user-key.ts';
 import type { StreamEntry } from '../../fleet/engine/core/index.ts';
 import { privateKey } from '../../fleet/engine/core/threads.ts';

@@ -1,12 +1,15 @@
 /**
- * Tells a page that its turn, or one of its sub-agents, waits for a budget or a `perKey` limit. Such a turn may not have started, and then cannot write to
- * its stream, so a response that is silent asks the fleet for the reason.
+ * Tells a page that its turn, or one of its sub-agents, waits for the end of a halt, a budget, a `perKey` limit or an operator. Such a
+ * turn may not have started, and then cannot write to its stream, so a response that is silent asks the fleet for the reason.
  */
 import { backoffMs } from '../../../core/structures/retry.ts';
+import { TOOL_TYPE } from '../../fleet/engine/core/approvals.ts';
 import type { TurnInfo } from './conversation.ts';
 
 const POLL_MS = 1_000;
 const POLL_MS_MAX = 8_000;
+/** If several apply, the first is shown. */
+const REASONS = ['halt', 'budget', 'limit', 'approval'] as const;
 const NOT_WAITING = formatNotice(null);
 
 type Waits = TurnInfo['waitsFor'];
@@ -43,10 +46,7 @@ export class WaitNotices {
     // The stream itself reports a fleet that cannot be reached.
     const waits = this.#isSilent ? await this.#describe().catch(() => null) : null;
     if (this.#timer === null) return;
-    if (waits !== null && this.#isSilent) {
-      const wait = waits.find(({ kind }) => kind === 'budget') ?? waits.find(({ kind }) => kind === 'limit');
-      this.#show(formatNotice(wait === undefined ? null : { reason: wait.kind, until: wait.until }));
-    }
+    if (waits !== null && this.#isSilent) this.#show(formatNotice(findReason(waits)));
     this.#schedule(this.#isSilent ? polls + 1 : 0);
     this.#isSilent = true;
   }
@@ -55,6 +55,15 @@ export class WaitNotices {
     if (notice !== this.#shown) this.#send(notice);
     this.#shown = notice;
   }
+}
+
+function findReason(waits: Waits): object | null {
+  for (const reason of REASONS) {
+    // A tool call waits for its approval as a call of a system agent.
+    const wait = waits.find(({ kind, name }) => (kind === 'call' && name === TOOL_TYPE ? 'approval' : kind) === reason);
+    if (wait !== undefined) return { reason, until: wait.until };
+  }
+  return null;
 }
 
 function formatNotice(data: object | null): string {

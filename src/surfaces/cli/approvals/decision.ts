@@ -42,7 +42,12 @@ export async function decideMessages(
   }
   if (decision === 'approve' && flags.words.length === 0) await confirmMessages(waiting, flags, surface);
   const key = flags.text('key');
-  const approvals = await decideApprovals(waiting, decision, { comment, key: key === null ? null : resolve(surface.cwd, key) });
+  const tellUser = decision === 'reject' && flags.on('tell-user');
+  const approvals = await decideApprovals(waiting, decision, {
+    comment,
+    tellUser,
+    key: key === null ? null : resolve(surface.cwd, key),
+  });
   const text: Reply['text'] = (style) => [
     ...approvals.map(({ id, fleet, type, by, applied }) => {
       const isToolCall = type === TOOL_TYPE;

@@ -1,6 +1,7 @@
 /** Renders the fleet messages that wait for approval, for `skein review`. */
 import { plural } from '../../../core/kernel/plural.ts';
 import { approvalReason } from '../../../core/structures/plain-names.ts';
+import { rejectionLines } from '../../../core/structures/rejection-history.ts';
 import { describeToolCall } from '../../../core/structures/data-summary.ts';
 import { spellOut } from '../../../core/structures/invisible-text.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
@@ -49,10 +50,12 @@ export function requestLines(request: Messages['approvals'][number], flags: Pars
   const text = fields === undefined ? JSON.stringify(data, null, 2) : fields.join('\n') || 'no arguments';
   const isTruncated = flags.words.length === 0 && text.length > PREVIEW_CHARS_MAX;
   const showAll = ['skein review', id, ...locationArguments(flags)].join(' ');
+  const history = (request.rejections ?? []).flatMap((rejection) => rejectionLines(rejection, (time) => time).map(spellOut));
   return [
     `${style?.paint('strong', id) ?? id}  ${style?.paint('dim', requestedAt) ?? requestedAt}`,
     `  ${spellOut(call?.title ?? summary)}`,
     `  ${clean(approvalReason(reason))}`,
+    ...history.map((line) => `  ${style?.paint('alarm', line) ?? line}`),
     ...(isTruncated ? text.slice(0, PREVIEW_CHARS_MAX) : text).split('\n').map((line) => `    ${spellOut(line)}`),
     ...(isTruncated ? [`  ${text.length - PREVIEW_CHARS_MAX} more characters: ${showAll}`] : []),
   ];

@@ -11,6 +11,7 @@ import { allStores, type LetterStores, type SettledLetters, settleLetters } from
 import { groupLetters, type LetterFilter, type LetterPlan, planLetters } from '../../../operations/letter-groups.ts';
 import { displayName } from '../../../platform/host-address.ts';
 import { ProblemError } from '../../../platform/problem.ts';
+import { loginName } from '../../../features/fleet/engine/approvals/approval-signature.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { iso } from '../../shared/iso-time.ts';
 import type { Reply, Surface } from '../../shared/surface.ts';
@@ -60,7 +61,7 @@ export async function settleAll(
     const refusal = await confirmPlan(flags, surface, `${action === 'drop' ? 'drops' : 'retries'} dead letters`, lines);
     if (refusal !== null) throw new ProblemError(refusal);
   }
-  const result = await settleLetters({ stores, unreadable }, plan.letters, action);
+  const result = await settleLetters({ stores, unreadable }, plan.letters, action, { person: loginName() });
   const retried = new Set(action === 'retry' ? result.settled.map(({ key }) => key) : []);
   // The plan's `effects` group the letters by what a retry does, and `repeats` means that it may run finished steps again. Each
   // such letter that was retried gets a warning.

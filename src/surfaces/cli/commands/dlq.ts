@@ -19,6 +19,7 @@ import { operate } from '../deployment.ts';
 import { readMessageFilter } from '../fleet/filter-flags.ts';
 import { listGroups, describeNextStart, settleAll } from './dlq-groups.ts';
 import { letterSubject, listLetters, withTimes } from './dlq-list.ts';
+import { loginName } from '../../../features/fleet/engine/approvals/approval-signature.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
 import { iso } from '../../shared/iso-time.ts';
@@ -90,7 +91,7 @@ export async function dlqCommand(flags: Parsed, surface: Surface): Promise<Reply
       };
     }
     const { key } = letter;
-    const done = unwrap((await store.settle([key], action === 'retry' ? 'retry' : 'drop', { from }))[0]!);
+    const done = unwrap((await store.settle([key], action === 'retry' ? 'retry' : 'drop', { from, person: loginName() }))[0]!);
     const outcomeTexts = {
       dropped: `${key} dropped and recorded in the ledger`,
       'handed-in': `${key} resubmitted; skein dlq list --run ${displayName(run)} shows it if it fails again`,

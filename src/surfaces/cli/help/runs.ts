@@ -414,6 +414,7 @@ export const REVIEW: Commands = {
     ],
     flags: {
       message: { type: 'string', short: 'm', value: 'REASON', help: 'What the agent should change (required)' },
+      'tell-user': { type: 'boolean', help: 'For a message: its end user and the model get the reason too' },
       ...DAILY_BUDGET,
       ...DECISION,
       ...KEPT_SANDBOX,

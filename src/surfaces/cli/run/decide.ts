@@ -51,6 +51,13 @@ export function decide(decision: ReviewDecision['decision'], flags: Parsed, surf
     if (messages !== null && !hasChanges && (!held.ok || messages.flows.some(({ records }) => records.length > 0))) {
       return decideMessages(decision, messages, flags, surface);
     }
+    if (decision === 'reject' && flags.on('tell-user')) {
+      throw new ProblemError({
+        kind: 'usage',
+        what: '--tell-user applies to a message, not to the task of a run',
+        next: 'skein review',
+      });
+    }
     return decideChanges(decision, runs, held, flags, surface);
   });
 }

@@ -3,11 +3,13 @@ import { createFleetClient, type FleetClient } from '../../../features/fleet/ind
 import {
   type ApprovalRequest,
   CALLBACK_PREFIX,
+  findToldRejection,
   matchesSignal,
   type MessageInfo,
   type StreamEvent,
   TOOL_TYPE,
   type UserView,
+  withoutStaffText,
 } from '../../../features/fleet/engine/index.ts';
 import { isPlainObject, SkeinError } from '../../../core/kernel/index.ts';
 import type { Person } from '../person.ts';
@@ -41,11 +43,12 @@ export class TokenView {
     const { id, name, type, state, status, error } = info;
     const waitsFor = info.waitsFor.flatMap((wait) => {
       if (wait.kind === 'signal') return maySignal(this.#grant, wait.name) ? [wait] : [];
+      if (wait.kind === 'halt') return [wait];
       const isApproval = wait.kind === 'approval' || wait.name === TOOL_TYPE;
       return isApproval ? [{ kind: 'approval', name: '', until: null } as const] : [];
     });
-    const optional = { ...(name !== undefined && { name }), ...(error !== undefined && { error: endText(state) }) };
-    return { id, type, state, status, attributes: {}, waitsFor, ...optional };
+    const optional = { ...(name !== undefined && { name }), ...(error !== undefined && { error: endText(state, error) }) };
+    return { id, type, state, status: withoutStaffText(status), attributes: {}, waitsFor, ...optional };
   }
 
   /** The requests for approval that the user may answer. A policy adds its reason to the tool's, so such a request is left out. */
@@ -74,16 +77,22 @@ export function allowedSignal(grant: Grant, given: string): string | null {
   return matches.length === 1 && maySignal(grant, matches[0]!) ? matches[0]! : null;
 }
 
-/** Replaces the cause of a failure, which may contain a key or an internal address. */
-export function endText(state: string): string {
-  return state === 'cancelled' ? 'the message was cancelled' : 'the message has failed';
+/** Replaces the cause of a failure, which may contain a key or an internal address. A comment for the user is kept. */
+export function endText(state: string, cause: string): string {
+  if (state === 'cancelled') return 'the message was cancelled';
+  const told = findToldRejection(cause);
+  return told === undefined ? 'the message has failed' : `the message was ${told}`;
 }
 
 /** Also covers what the model adapters write: a tool's error, and the rule or the operator that has denied a call. */
 export function withoutCauses(event: StreamEvent): StreamEvent {
-  if (event.type === 'end') return event.error === undefined ? event : { ...event, error: endText(event.state) };
-  if (event.type !== 'chunk' || !isPlainObject(event.data)) return event;
-  const { data } = event;
-  if (data['type'] === 'tool-output-error') return { ...event, data: { ...data, errorText: 'the tool has failed' } };
-  return data['type'] === 'tool-approval-response' ? { ...event, data: { ...data, reason: undefined } } : event;
+  if (event.type === 'end') return event.error === undefined ? event : { ...event, error: endText(event.state, event.error) };
+  return event.type === 'chunk' ? { ...event, data: filterChunk(withoutStaffText(event.data)) } : event;
+}
+
+function filterChunk(data: unknown): unknown {
+  if (!isPlainObject(data)) return data;
+  const told = (text: unknown): string | undefined => (typeof text === 'string' ? findToldRejection(text) : undefined);
+  if (data['type'] === 'tool-output-error') return { ...data, errorText: told(data['errorText']) ?? 'the tool has failed' };
+  return data['type'] === 'tool-approval-response' ? { ...data, reason: told(data['reason']) } : data;
 }

@@ -18,15 +18,14 @@ import { referencedBlob } from '../../../../core/protocol/stored-payload.ts';
 import {
   type ApprovalDecision,
   type ApprovalState,
-  CHAT_USER_PERSON,
   HELD_SUFFIX,
   isHeld,
   messageHash,
   OUTPUT_AGENT,
   TOOL_AGENT,
-  USER_TOKEN_PERSON,
 } from '../core/approvals.ts';
 import { FLOW_ACTOR } from '../core/plan.ts';
+import { isEndUser } from '../core/staff-text.ts';
 import type { FlowMessage } from '../core/handlers/run-payload.ts';
 
 const ACTIVITY_PREFIX = 'flow.';
@@ -177,8 +176,7 @@ export class FlowGate implements Gate {
     }
 
     // The policy was activated after the user was asked.
-    const { by } = approval.decision;
-    if (isAskedByPolicy && (by.startsWith(USER_TOKEN_PERSON) || by.startsWith(CHAT_USER_PERSON))) {
+    if (isAskedByPolicy && isEndUser(approval.decision.by)) {
       return { verdict: 'deny', id, policy, reason: "approval-invalid (a policy requires an operator's approval)" };
     }
 

@@ -30,6 +30,7 @@ import {
   TOOL_AGENT,
 } from '../core/approvals.ts';
 import { FLOW_ACTOR } from '../core/plan.ts';
+import { isAbout } from '../core/rejections.ts';
 import { FLOW_REALM } from '../inspection/inspect.ts';
 import { readPayloadSync } from '../storage/payloads.ts';
 
@@ -67,6 +68,24 @@ export interface ApprovalRequest {
   readonly hash: string;
   /** When approval was requested, in milliseconds since the epoch. */
   readonly requestedAt: number;
+  /** The latest 16 rejections that have led up to this request, oldest first. Absent if there are none. */
+  readonly rejections?: readonly EarlierRejection[];
+}
+
+/** A rejection after which approval is requested again. Its times are in milliseconds since the epoch. */
+export interface EarlierRejection {
+  /** Who rejected. */
+  readonly by: string;
+  /** Their reason. */
+  readonly comment: string;
+  /** When they rejected. */
+  readonly at: number;
+  /** False if it was about other data of the same contract, such as another amount or another tool. */
+  readonly isSameRequest: boolean;
+  /** When its dead letter was retried. Absent if the handler has asked again by itself. */
+  readonly retriedAt?: number;
+  /** Who retried it. Absent if a program did. */
+  readonly retriedBy?: string;
 }
 
 /** The approval requests that one flow still stores, decided or not. */
@@ -88,10 +107,15 @@ export interface DeliveredDecision {
 /** Converts a stored record to its public form. `data` is the message's complete data, including any part in a blob. */
 export function toApprovalRequest(
   name: string,
-  { id, hash, message, agents, reason, at }: ApprovalRecord,
+  { id, hash, message, agents, reason, at, earlierRejections }: ApprovalRecord,
   data: Json,
 ): ApprovalRequest {
   const askedBy = agents.includes(TOOL_AGENT) ? message.causation : null;
+  const rejections = earlierRejections?.map((rejection): EarlierRejection => {
+    const { by, comment, retry } = rejection;
+    const retried = { ...(retry && { retriedAt: retry.at }), ...(retry?.by !== undefined && { retriedBy: retry.by }) };
+    return { by, comment, at: rejection.at, isSameRequest: isAbout(rejection, message), ...retried };
+  });
   return {
     id,
     fleet: name,
@@ -105,6 +129,7 @@ export function toApprovalRequest(
     ...(askedBy !== null && askedBy !== message.correlation && { askedBy }),
     hash,
     requestedAt: at,
+    ...(rejections && { rejections }),
   };
 }
 
@@ -179,6 +204,8 @@ export function readApprovals(home: string): {
 
 export interface DecisionOptions {
   readonly comment?: string;
+  /** Whether the end user and the model get the comment of a rejection. */
+  readonly tellUser?: boolean;
   /** The file of an operator's key. Default: the key of the state directory. */
   readonly key?: string | null;
   /** The person on whose behalf a server signs. */
@@ -239,7 +266,7 @@ export function openSigners(home: string): Signers {
 export function openDecider(
   signers: () => Signers,
   decision: ApprovalDecision['decision'],
-  { comment = '', key = null, person }: DecisionOptions,
+  { comment = '', tellUser = false, key = null, person }: DecisionOptions,
 ): Outcome<Decider> {
   if (comment.length > COMMENT_CHARS_MAX) {
     return refuse({
@@ -270,7 +297,7 @@ export function openDecider(
       if (approvalId(hash) !== id) {
         return refuse({ kind: 'refused', what: `the message of ${id} was changed in the store`, next: 'skein verify --all' });
       }
-      const fields = { message: message.id, hash, decision, comment, at: Date.now() };
+      const fields = { message: message.id, hash, decision, comment, ...(tellUser && { tellUser }), at: Date.now() };
       return flow.deliver(signDecision(fields, operator, role, person));
     };
     return { ok: true, value: decider };

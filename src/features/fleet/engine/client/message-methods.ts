@@ -83,6 +83,8 @@ export interface FoundMessages {
 export interface DecideOptions {
   /** At most 2,000 characters. A handler that waits for the decision gets the comment of a rejection. Default: none. */
   readonly comment?: string | undefined;
+  /** For `reject`: the end user and the model get the comment too. They never get the name. Default: false. */
+  readonly tellUser?: boolean | undefined;
   /** The person who decided, for the ledger: at most 100 characters. Default: the login name. */
   readonly by?: string | undefined;
   /** The file of an operator's key to sign with. Default: the key of the state directory. */
@@ -135,14 +137,27 @@ export function messageMethods(
 ): DescribesForUser & MessageMethods & { readonly readThreads: ReadThreads } {
   const decide = async (decision: ApprovalDecision['decision'], id: string, options: DecideOptions = {}): Promise<void> => {
     checkArgument(decision, 'approvalId', id, is.text);
-    checkOptions<DecideOptions>(decision, options, { comment: aText(0, COMMENT_CHARS_MAX), by: aText(1, 100), key: is.path });
-    const { comment = '', by, key = null } = options;
+    checkOptions<DecideOptions>(decision, options, {
+      comment: aText(0, COMMENT_CHARS_MAX),
+      tellUser: is.boolean,
+      by: aText(1, 100),
+      key: is.path,
+    });
+    const { comment = '', tellUser = false, by, key = null } = options;
+    if (tellUser && decision === 'approve') throw new InvalidOptionError('approve: "tellUser" is only for reject');
     const [request] = await access.approvals(id);
     if (request === undefined) {
       throw new SkeinError('not-found', `${id} is not waiting: it was already decided, or there is no such request`);
     }
     const { signDecision } = await import('../approvals/approval-signature.ts');
-    const fields = { message: request.messageId, hash: request.hash, decision, comment, at: Date.now() };
+    const fields = {
+      message: request.messageId,
+      hash: request.hash,
+      decision,
+      comment,
+      ...(tellUser && { tellUser }),
+      at: Date.now(),
+    };
     await access.decide(signDecision(fields, await signer(key), 'operator', by), request.correlation);
   };
   return {

@@ -39,7 +39,9 @@ export function userView(methods: Record<UserMethodName, unknown>, id: string): 
       return ifOwn(given, (own) => fleet.signal(own, signal, data, key, { user, isUserFixed: true }));
     },
     cancel: (given) => ifOwn(given, (own) => fleet.cancel(own)),
-    approvals: async () => (await fleet.approvals()).filter((request) => request.user === user),
+    // The earlier rejections are for staff.
+    approvals: async () =>
+      (await fleet.approvals()).filter((request) => request.user === user).map(({ rejections: _history, ...request }) => request),
   };
   return view;
 }

@@ -10,6 +10,8 @@ export interface ApprovalDecision {
   /** The name of the person or role that decided, followed by the name of the key. */
   readonly by: string;
   readonly comment: string;
+  /** Set if the end user and the model get the comment of this rejection. */
+  readonly tellUser?: true;
   /** When it was signed, in milliseconds since the epoch. */
   readonly at: number;
   /** The operator's Ed25519 public key, in hex. */

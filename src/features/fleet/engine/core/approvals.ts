@@ -8,6 +8,8 @@ import type { Refusal } from '../../../../core/protocol/index.ts';
 import type { TableOf } from '../../../../core/ports/index.ts';
 import type { ApprovalDecision, ApprovalState } from './approval-decision.ts';
 import type { FlowMessage } from './handlers/run-payload.ts';
+import { addRejections, type HasRejections, type Rejection, toRejection } from './rejections.ts';
+import { describeRejection } from './staff-text.ts';
 import type { Effects } from './tables.ts';
 
 export type { ApprovalDecision, ApprovalState } from './approval-decision.ts';
@@ -30,10 +32,6 @@ export const TOOL_TYPE = 'skein.intent.tool.v1';
  */
 export const HELD_SUFFIX = '/held';
 
-/** The start of the name under which an end user decides, with a user token or in a chat. Neither ever satisfies a policy. */
-export const USER_TOKEN_PERSON = 'user-token:';
-export const CHAT_USER_PERSON = 'chat-user:';
-
 const ID_DIGITS = 16;
 
 /** The stored form of a request. Its key is the id of the message. */
@@ -47,6 +45,8 @@ export interface ApprovalRecord {
   readonly reason: string;
   readonly at: Millis;
   readonly decision: ApprovalDecision | null;
+  /** The rejections of messages of this contract that have led up to this request. */
+  readonly earlierRejections?: readonly Rejection[];
 }
 
 /** What happens to a held message: it keeps waiting, its handler starts, or it becomes a dead letter for this reason. */
@@ -101,14 +101,23 @@ export class Approvals {
 
   /**
    * Call when the policy gate has decided that this agent needs approval to handle the message. Only the first call for a message
-   * creates a request.
+   * creates a request. `item` is the record of the agent's item.
    */
-  ask(agent: string, message: FlowMessage, reason: string, now: Millis, out: Effects): ApprovalOutcome {
+  ask(
+    item: { readonly agent: string } & HasRejections,
+    message: FlowMessage,
+    reason: string,
+    now: Millis,
+    out: Effects,
+  ): ApprovalOutcome {
+    const { agent } = item;
     const record = this.#records.get(message.id);
     if (record === undefined) {
       const hash = messageHash(this.#address, message);
       const id = approvalId(hash);
-      this.#put({ id, hash, message, agents: [agent], reason, at: now, decision: null }, out);
+      const earlierRejections = (item.earlierRejections ?? []).filter(({ type }) => type === message.type);
+      const history = earlierRejections.length === 0 ? {} : { earlierRejections };
+      this.#put({ id, hash, message, agents: [agent], reason, at: now, decision: null, ...history }, out);
       const body = { approval_id: id, requested: reason, agent, took: message.type, message: message.id, hash };
       out.audit({ kind: 'decision', body });
       return 'wait';
@@ -132,6 +141,12 @@ export class Approvals {
     out.audit({ kind: 'decision', body: decisionEntry(record, decision) });
     out.answer({});
     return { agents: record.agents, held: decisionOutcome(decision) };
+  }
+
+  /** Notes on an item's record that its message was rejected. */
+  noteRejection(messageId: string, item: HasRejections): void {
+    const record = this.#records.get(messageId);
+    if (record?.decision?.decision === 'reject') addRejections(item, [toRejection(record.message, record.decision)]);
   }
 
   /**
@@ -172,8 +187,6 @@ export function findUndecidable(record: ApprovalRecord | undefined, { hash }: Pi
   return `${record.id} was already ${decision === 'approve' ? 'approved' : 'rejected'} by ${by}`;
 }
 
-function decisionOutcome({ decision, by, comment }: ApprovalDecision): ApprovalOutcome {
-  return decision === 'approve'
-    ? 'start'
-    : { reason: 'denied', detail: `rejected by ${by}${comment === '' ? '' : `: ${comment}`}` };
+function decisionOutcome(decision: ApprovalDecision): ApprovalOutcome {
+  return decision.decision === 'approve' ? 'start' : { reason: 'denied', detail: describeRejection(decision) };
 }

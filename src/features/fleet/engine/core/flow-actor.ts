@@ -609,7 +609,8 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     }
 
     if (work.lines.has(retriedAgent)) {
-      return work.recovery.retry(retriedAgent, message, retriedResultId(envelope), host.retriedFrom(envelope), context, out);
+      const how = { from: host.retriedFrom(envelope), by: host.retriedBy(envelope) };
+      return work.recovery.retry(retriedAgent, message, retriedResultId(envelope), how, context, out);
     }
     work.recovery.storeDeadLetter(
       retriedAgent,

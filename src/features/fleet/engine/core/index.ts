@@ -6,8 +6,6 @@ export {
   OUTPUT_AGENT,
   TOOL_AGENT,
   TOOL_TYPE,
-  CHAT_USER_PERSON,
-  USER_TOKEN_PERSON,
   APPROVAL_TABLE,
   type ApprovalDecision,
   type ApprovalRecord,
@@ -19,6 +17,9 @@ export {
   decisionEntry,
   findUndecidable,
 } from './approvals.ts';
+export { withoutPerson } from './person.ts';
+export { isAbout } from './rejections.ts';
+export { CHAT_USER_PERSON, findToldRejection, isEndUser, USER_TOKEN_PERSON, withoutStaffText } from './staff-text.ts';
 export {
   KEEP_OUTPUTS,
   OUTPUT_TABLE,

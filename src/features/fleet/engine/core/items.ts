@@ -16,6 +16,7 @@ import type { Attributes } from './input-options.ts';
 import { readLane } from './partitions/layout.ts';
 import type { FlowMessage } from './handlers/run-payload.ts';
 import { type Failure, STEP_TABLE, type StepEntry, stepKey, type UnreportedCalls } from './handlers/steps.ts';
+import type { Rejection } from './rejections.ts';
 import type { ThreadPlace } from './threads.ts';
 import type { Effects } from './tables.ts';
 
@@ -225,6 +226,8 @@ export class ItemRecord {
   declare wanted?: Amount | undefined;
   /** The accounts of its callers, which it spends from besides its own. See `payers.ts`. */
   declare payers?: readonly string[] | undefined;
+  /** The rejections of its message, of its callees, and those that its caller knew of. See `rejections.ts`. */
+  declare earlierRejections?: readonly Rejection[] | undefined;
 }
 
 export interface Admission {

@@ -17,6 +17,7 @@ import { TOOL_AGENT } from './approvals.ts';
 import { deleteLog, type Item } from './items.ts';
 import type { Lifecycle } from './lifecycle.ts';
 import { BROKER_AGENT } from './plan.ts';
+import { addRejections, noteRetry, pickRejections } from './rejections.ts';
 import { itemMessageId, pickProgress, type Retained, RetainedItems } from './retention/retained.ts';
 import type { FlowMessage } from './handlers/run-payload.ts';
 import type { Ending, StoredError } from './handlers/steps.ts';
@@ -70,7 +71,7 @@ export class Recovery {
     this.retain(item, { ...retainedFields, progress: pickProgress(record) }, out);
     work.remove(item, true, context.now, out);
 
-    const failure = handlerFailure(record.agent, record.type, refusal);
+    const failure = { ...handlerFailure(record.agent, record.type, refusal), ...pickRejections(record) };
     if (isHandedBack) work.reportEnding(item, { error: { ...failure, fields: { mayReassign } } }, context, out);
     else if (error?.name !== 'NonDeterminismError') work.reportEnding(item, { error: failure }, context, out);
     else work.reportEnding(item, { error: { ...failure, fields: { isMismatch: true } } }, context, out);
@@ -84,7 +85,8 @@ export class Recovery {
     const { agent, type, caller, origin, owner, log } = item.record;
     if (log !== undefined || (caller === undefined && (origin === undefined || owner === undefined))) return false;
     this.#lifecycle.event(item, 'cancelled', { detail: refusal.detail }, out);
-    this.#lifecycle.finish(item, { error: handlerFailure(agent, type, refusal) }, context, out);
+    const error = { ...handlerFailure(agent, type, refusal), ...pickRejections(item.record) };
+    this.#lifecycle.finish(item, { error }, context, out);
     return true;
   }
 
@@ -170,13 +172,13 @@ export class Recovery {
 
   /**
    * Continues a retried dead letter. `message` has the id of the dead letter. `from` is the step to start from, an empty string
-   * for the top, or undefined for the failed step.
+   * for the top, or undefined for the failed step. `by` is the person who retries it.
    */
   retry(
     agent: string,
     message: FlowMessage,
     resultId: Id | undefined,
-    from: string | undefined,
+    { from, by }: { readonly from: string | undefined; readonly by: string | undefined },
     context: Context,
     out: ColdEffects,
   ): void {
@@ -194,6 +196,7 @@ export class Recovery {
     );
     item.record.resultId = resultId;
     this.#restoreProgress(item, from, message.id, out);
+    noteRetry(item.record, by, context.now - work.waits.clockOffset);
     work.emittedKeys.reclaim(item, context.now, out);
     if (isMismatch === true && from === undefined && item.record.compensating === undefined) {
       item.record.restartsOnMismatch = true;
@@ -282,7 +285,9 @@ export class Recovery {
   #restoreProgress(item: Item, from: string | undefined, salt: Id, out: ColdEffects): void {
     const { items, cancellation } = this.#lifecycle;
     const { record } = item;
-    Object.assign(record, this.retained.get(item.key)!.progress);
+    const { earlierRejections, ...progress } = this.retained.get(item.key)!.progress ?? {};
+    Object.assign(record, progress);
+    addRejections(record, earlierRejections);
     if (record.view !== undefined) record.view = { ...record.view };
     items.setInputKey(item, record.inputKey);
     // Do not start before any cancelled callees have stopped.

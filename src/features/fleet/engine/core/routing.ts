@@ -19,6 +19,7 @@ import { linkMessage } from './retention/user-index.ts';
 import { withUser } from './users.ts';
 import { indexName } from './reports/views.ts';
 import { inPrivateThread } from './threads.ts';
+import { pickRejections } from './rejections.ts';
 import type { ColdEffects, Effects } from './tables.ts';
 
 const LOOPED_MAX = 10_000; // the most messages that one input may send around a cycle of agents without a timer in between
@@ -106,6 +107,7 @@ export class MessageRouter {
       ...callers,
       ...(record.parent && { parent: record.parent }),
       ...(record.payers && { payers: record.payers }),
+      ...pickRejections(record),
       ...this.#trackingFields(message),
       ...(options && { options }),
     } as const;

@@ -1,4 +1,5 @@
 /** The end user of a message: named by a field of its contract, or else inherited from the message that caused it. */
+import { host } from '../../../../core/contracts/index.ts';
 import { canonicalJson, getField } from '../../../../core/kernel/index.ts';
 import type { Contract, Envelope } from '../../../../core/protocol/index.ts';
 import { userKey } from '../../../../core/protocol/user-key.ts';
@@ -53,12 +54,12 @@ export function encodeSession(user: string | undefined, workId: string | undefin
 }
 
 export function userFromSession({ session }: Pick<Envelope, 'session'>): Pick<FlowMessage, 'user'> {
-  const rest = session.replace(SESSION_TTL, '').replace(SESSION_WORK, '');
+  const rest = host.withoutRetrier(session).replace(SESSION_TTL, '').replace(SESSION_WORK, '');
   return rest.startsWith(SESSION_PREFIX) ? { user: JSON.parse(rest.slice(SESSION_PREFIX.length)) as string } : {};
 }
 
 export function workIdFromSession({ session }: Pick<Envelope, 'session'>): Pick<FlowMessage, 'workId'> {
-  return pickWorkId({ workId: SESSION_WORK.exec(session.replace(SESSION_TTL, ''))?.[1] });
+  return pickWorkId({ workId: SESSION_WORK.exec(host.withoutRetrier(session).replace(SESSION_TTL, ''))?.[1] });
 }
 
 export function ttlFromSession({ session }: Pick<Envelope, 'session'>): { readonly ttl: number } | undefined {

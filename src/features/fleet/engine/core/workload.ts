@@ -434,8 +434,9 @@ export class Workload implements Lifecycle {
       this.event(item, 'paused', { detail: 'it waits for approval' }, out);
     } else if (outcome === 'start') {
       this.requeue(item);
-    } else if (!this.recovery.decline(item, outcome, context, out)) {
-      this.recovery.failPermanently(item, outcome, context, out);
+    } else {
+      this.approvals.noteRejection(item.id, item.record);
+      if (!this.recovery.decline(item, outcome, context, out)) this.recovery.failPermanently(item, outcome, context, out);
     }
   }
 

@@ -11,6 +11,7 @@ import {
 import { Type } from '../../../../core/protocol/index.ts';
 import { referencedBlob } from '../../../../core/protocol/stored-payload.ts';
 import { decideApprovals, filterApprovals, type StoredApprovals } from '../../../../operations/index.ts';
+import { withIsoRejections } from '../../../shared/rejections.ts';
 import { iso } from '../../../shared/iso-time.ts';
 import type { ApiContext } from '../../context.ts';
 import { ApiError } from '../../errors.ts';
@@ -34,6 +35,19 @@ export const Approval = Type.Object(
     askedBy: Type.Optional(Type.String({ description: 'For a tool call: the message that has asked, unless that is the input' })),
     hash: Type.String(),
     requestedAt: Type.String(),
+    rejections: Type.Optional(
+      Type.Array(
+        Type.Object({
+          by: Type.String(),
+          comment: Type.String(),
+          at: Type.String(),
+          isSameRequest: Type.Boolean({ description: 'False if it was about other data of the same contract' }),
+          retriedAt: Type.Optional(Type.String({ description: 'Absent if the handler has asked again by itself' })),
+          retriedBy: Type.Optional(Type.String({ description: 'Absent if a program has retried it' })),
+        }),
+        { description: 'The latest 16 rejections that have led up to this request, oldest first. A user token gets none' },
+      ),
+    ),
   },
   { title: 'Approval' },
 );
@@ -59,6 +73,9 @@ export const APPROVALS = new CachedSource<Approval>('the approvals', 1000, async
 const params = Type.Object({ approval: Type.String({ description: 'The id, with or without `approval/`' }) });
 const hash = Type.Optional(Type.String({ description: 'Refuses the decision unless the message has this hash' }));
 const comment = Type.String({ maxLength: COMMENT_CHARS_MAX });
+const tellUser = Type.Optional(
+  Type.Boolean({ description: 'The end user and the model get the comment. Default: only staff do' }),
+);
 /** The response to a decision. A running fleet applies the decision `now`, and a stopped one when it next starts. */
 const Decided = Type.Object(
   {
@@ -115,7 +132,7 @@ export const APPROVAL_ROUTES: readonly Route[] = [
     summary: 'Turn a waiting message into a dead letter',
     role: 'approver',
     params,
-    body: Type.Object({ hash, comment }, { additionalProperties: false }),
+    body: Type.Object({ hash, comment, tellUser }, { additionalProperties: false }),
     response: Decided,
     handle({ context, person, params: { approval }, body }) {
       if (body.comment.trim() === '')
@@ -153,10 +170,8 @@ async function findWaiting(context: ApiContext, idParam: string, status: 404 | 4
  */
 function toApproval({ flow, record }: PendingRequest, withAllData: boolean): Approval {
   const stored = record.message.data;
-  const { data, agents, requestedAt, ...request } = toApprovalRequest(
-    flow.name,
-    record,
-    withAllData ? flow.load(stored) : stored,
+  const { data, agents, requestedAt, ...request } = withIsoRejections(
+    toApprovalRequest(flow.name, record, withAllData ? flow.load(stored) : stored),
   );
   return {
     ...request,
@@ -171,7 +186,7 @@ function decide(
   context: ApiContext,
   idParam: string,
   decision: 'approve' | 'reject',
-  body: { readonly hash?: string; readonly comment?: string },
+  body: { readonly hash?: string; readonly comment?: string; readonly tellUser?: boolean },
   person: string,
 ): Promise<Static<typeof Decided>> {
   return APPROVALS.change(context, async () => {
@@ -183,7 +198,9 @@ function decide(
     }
     const one = filterApprovals(stored, (id) => id === record.id);
     const { id, by, applied } = (
-      await explainMissingKey(decideApprovals(one, decision, { comment: body.comment ?? '', key: null, person }))
+      await explainMissingKey(
+        decideApprovals(one, decision, { comment: body.comment ?? '', tellUser: body.tellUser === true, key: null, person }),
+      )
     )[0]!;
     return { id, decision, by, applied };
   });

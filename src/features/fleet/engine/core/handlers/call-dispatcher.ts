@@ -27,6 +27,7 @@ import {
 } from './steps.ts';
 import { pickUser, pickWorkId } from '../users.ts';
 import { inPrivateThread } from '../threads.ts';
+import { addRejections } from '../rejections.ts';
 import { isQueued, type MessageRouter, type RoutingHost } from '../routing.ts';
 import type { ColdEffects, Effects } from '../tables.ts';
 
@@ -107,6 +108,7 @@ export class CallDispatcher {
       if (fields.relay !== undefined) announceSubAgent(this.#work, callee, fields.relay, out);
       if (openCallee === undefined && priority !== undefined) callee.record.priority = priority;
       if (payers !== undefined) callee.record.payers = payers;
+      addRejections(callee.record, caller.record.earlierRejections);
       const placedWithAgent = placementAgent(this.#work.queueFor(callee).agent, type, data);
       if (placedWithAgent !== undefined) callee.record.placedWith = placedWithAgent;
       if (openCallee === undefined) callee.record.deferred = true;
@@ -163,7 +165,12 @@ export class CallDispatcher {
     open.delete(callee);
     if (ending.error !== undefined) this.#detachCallee(caller, callee, out);
     callee.record.caller = undefined;
-    if (ending.error !== undefined) return this.#failCall(caller, operation, ending.error, context, out);
+    if (ending.error !== undefined) {
+      const { earlierRejections, ...error } = ending.error;
+      addRejections(caller.record, earlierRejections);
+      if (earlierRejections !== undefined) this.#work.items.save(caller);
+      return this.#failCall(caller, operation, error, context, out);
+    }
     if (index !== undefined) this.#work.items.append(caller, { is: 'part', at, index, value: ending.value ?? null }, out);
     if (open.size > 0) return void this.#startCall(caller, operation, context, out);
     this.#work.calls.detach(key, at);

@@ -509,7 +509,7 @@ export class HandlerRuns {
       case 'refused': {
         if (outcome.status === 'refused' && outcome.ask !== undefined) {
           queue.end(key, 'unclear', now);
-          return work.applyApproval(item, work.approvals.ask(record.agent, item.message!, outcome.ask, now, out), context, out);
+          return work.applyApproval(item, work.approvals.ask(record, item.message!, outcome.ask, now, out), context, out);
         }
 
         const refusal: Refusal = outcome.status === 'refused' ? outcome.refusal : { reason: 'halted', detail: outcome.detail };

@@ -8,6 +8,7 @@
  * - A *compensation* is an undo function from `ctx.onAbort`.
  * - A *timeline* shows a message's history, as in `skein explain`. It is built from the journal.
  */
+import type { Rejection } from '../rejections.ts';
 import type { EventSubject } from '../reports/events.ts';
 import type { ErrorInfo, Id, Json, Millis } from '../../../../../core/kernel/index.ts';
 import type { TableOf } from '../../../../../core/ports/index.ts';
@@ -69,6 +70,8 @@ export interface StoredError {
   readonly retryAfterMs?: number;
   /** JSON text that the step's function attached to the error. */
   readonly detail?: string;
+  /** On the way from a callee to its caller: the rejections that it knew of. */
+  readonly earlierRejections?: readonly Rejection[];
 }
 
 /** What a failed run reports in addition to its error message. */

@@ -63,7 +63,7 @@ export interface Wait extends Operation {
 /** Something that a message waits for. */
 export interface MessageWait {
   /** `retry`: the next attempt of the handler or of a step. `limit`: its turn under the agent's `perKey` limits. */
-  readonly kind: 'delay' | 'sleep' | 'signal' | 'call' | 'approval' | 'retry' | 'budget' | 'limit';
+  readonly kind: 'delay' | 'sleep' | 'signal' | 'call' | 'approval' | 'retry' | 'budget' | 'limit' | 'halt';
   /** The signal, the step or the called contract; otherwise empty. */
   readonly name: string;
   /** When the wait ends at the latest, in milliseconds since the epoch; null if it has no deadline. */

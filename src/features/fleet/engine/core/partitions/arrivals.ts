@@ -11,6 +11,7 @@
  * - `spans` tracks which partitions work on an input. One of them, the `root`, stores the input's signals. Another partition
  * requests a signal with `want`, and sends back an unused one with `signal-returned`.
  */
+import { addRejections } from '../rejections.ts';
 import type { Context } from '../../../../../core/ports/index.ts';
 import { relayBatch } from '../handlers/relay.ts';
 import { decodeMessageRecord } from '../items.ts';
@@ -144,6 +145,7 @@ export class Arrivals {
     if (owner !== undefined) item.record.owner = owner;
     if (transfer.parent !== undefined) item.record.parent = transfer.parent;
     if (transfer.payers !== undefined) item.record.payers = transfer.payers;
+    addRejections(item.record, transfer.earlierRejections);
     if (isAwaited === true) item.record.origin = from;
     if (isAwaited === true && owner === undefined) item.record.resultId = message.id;
     work.items.save(item);

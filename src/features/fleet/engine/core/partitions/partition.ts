@@ -54,7 +54,10 @@ export class Partition {
   forward(
     to: number,
     message: FlowMessage,
-    fields: Pick<MessageTransfer, 'agent' | 'isAwaited' | 'owner' | 'parent' | 'callers' | 'payers' | 'followed' | 'options'>,
+    fields: Pick<
+      MessageTransfer,
+      'agent' | 'isAwaited' | 'owner' | 'parent' | 'callers' | 'payers' | 'earlierRejections' | 'followed' | 'options'
+    >,
     out: Effects,
   ): void {
     const { type, correlation, source } = message;

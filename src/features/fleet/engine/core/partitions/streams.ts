@@ -11,6 +11,7 @@ import type { Amount } from '../limits/budgets.ts';
 import type { ClaimTransfer } from '../limits/holds.ts';
 import type { InputOptions } from '../input-options.ts';
 import type { Ending, MessageTarget, StoredError } from '../handlers/steps.ts';
+import type { Rejection } from '../rejections.ts';
 import type { Effects } from '../tables.ts';
 
 /** Has each unacknowledged transfer under `<destination>/<number>`. */
@@ -49,6 +50,7 @@ export interface MessageTransfer {
   readonly callers?: readonly string[];
   /** See `ItemRecord.payers`. */
   readonly payers?: readonly string[];
+  readonly earlierRejections?: readonly Rejection[];
   /** The sender's loop detection for the input that caused this message. */
   readonly followed?: Readonly<TrackedInput>;
   readonly options?: InputOptions;

@@ -45,12 +45,15 @@ export function openParts(work: Lifecycle, accounting: Accounting, id: string): 
  * Lists everything that an item (a message at one agent) waits for. Subtracting `clockOffset` converts host time to wall-clock
  * time.
  */
-function describeWaits({ waits, calls }: Lifecycle, item: Item): MessageWait[] {
-  const { delayed, from, permit, wait, running } = item.record;
+function describeWaits(work: Lifecycle, item: Item): MessageWait[] {
+  const { waits, calls } = work;
+  const { delayed, from, permit, wait, running, remote } = item.record;
+  const isReady = delayed === undefined && wait === undefined && remote === undefined && !running;
   const unnamedWait = (kind: MessageWait['kind'], until: Millis | null = null): MessageWait => ({ kind, name: '', until });
   const called = new Set(calls.openCallees(item.key).map(({ record }) => record.type));
   return [
     ...(delayed === undefined ? [] : [unnamedWait('delay', from - waits.clockOffset)]),
+    ...(isReady && work.queueFor(item).isHalted ? [unnamedWait('halt')] : []),
     ...(permit === 'asked' ? [unnamedWait('limit')] : []),
     ...(wait === 'approval' ? [unnamedWait('approval')] : []),
     ...(wait === undefined && !running && item.recentFailures > 0 ? [unnamedWait('retry', from - waits.clockOffset)] : []),

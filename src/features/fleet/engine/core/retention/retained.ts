@@ -36,6 +36,7 @@ const PROGRESS = [
   'parent',
   'payers',
   'heldKey',
+  'earlierRejections',
 ] as const;
 
 export interface Retained {

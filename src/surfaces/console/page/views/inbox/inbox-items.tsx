@@ -35,6 +35,7 @@ import {
 } from '../../ui.ts';
 import { type Halt, haltTitle, Resume } from '../halt.tsx';
 import { Exact, ExactArguments, ExactJson } from '../../components/exact.tsx';
+import { RejectionHistory } from './inbox-rejections.tsx';
 import { AnswerForm, BROADCAST } from './inbox-answer.tsx';
 import { restartAction, retryAction, stackTrace, type Thrown } from '../fleets/retry-action.tsx';
 import { ReplyForm, SentNotice } from '../review/review-reply.tsx';
@@ -139,8 +140,10 @@ function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
   );
   const summary = escapeInvisible(call?.title ?? describeApproval({ ...item, data }));
   const noun = call === null ? 'message' : 'tool call';
-  const decide = (decision: 'approve' | 'reject') => (comment: string) =>
-    post(`/approvals/{approval}/${decision}`, { approval: id }, { hash, comment });
+  const history = <RejectionHistory rejections={item.rejections} />;
+  const approve = (comment: string) => post('/approvals/{approval}/approve', { approval: id }, { hash, comment });
+  const reject = (comment: string, fields: Readonly<Record<string, string>>) =>
+    post('/approvals/{approval}/reject', { approval: id }, { hash, comment, tellUser: 'tellUser' in fields });
   const done = (command: string) => (decided: Schema<'ApprovalDecision'>) =>
     decided.applied === 'now' ? command : `${command}. It takes effect when ${fleet} next starts.`;
   const approval = {
@@ -148,6 +151,7 @@ function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
     body: (
       <>
         <p>{summary}</p>
+        {history}
         {message}
       </>
     ),
@@ -159,8 +163,19 @@ function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
     body: (
       <>
         <p>{summary}</p>
-        <p class="dim">A rejected call fails with your comment, and any other message becomes a dead letter.</p>
+        <p class="dim">A rejected call fails, and any other message becomes a dead letter.</p>
         {message}
+        <fieldset>
+          <label>
+            <input type="checkbox" name="tellUser" />
+            <span>
+              <b>Tell the customer why</b>{' '}
+              <span class="dim">
+                They and the model get what you write below. Otherwise it stays with staff, as your name does.
+              </span>
+            </span>
+          </label>
+        </fieldset>
       </>
     ),
     comment: 'required',
@@ -169,7 +184,7 @@ function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
   const actions = [
     withShortcut(
       'x',
-      <Action label="Reject…" role="approver" kind="danger" confirm={rejection} run={decide('reject')} done={done('Rejected')} />,
+      <Action label="Reject…" role="approver" kind="danger" confirm={rejection} run={reject} done={done('Rejected')} />,
     ),
     withShortcut(
       'a',
@@ -179,7 +194,7 @@ function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
         kind="primary"
         disabled={data === undefined && 'Show the message first.'}
         confirm={approval}
-        run={decide('approve')}
+        run={approve}
         done={done('Approved')}
       />,
     ),
@@ -193,6 +208,7 @@ function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
   );
   return (
     <Card label="Approval" tone="review" title={summary} about={about} since={since} actions={actions}>
+      {history}
       {message ||
         (isDataRequested ? (
           <Load of={details}>{() => null}</Load>
