@@ -16,7 +16,7 @@ const PATTERNS = {
     'src/shared/llm/**',
     '{src,test}/features/{llm,models}/**',
     'test/{chaos,manual}/model-servers',
-    'test/real/{chat-page,kv-admission,llama-slots,local-model-guide}',
+    'test/real/{chat-page*,kv-admission,llama-slots,local-model-guide}',
     'examples/cost/**',
   ],
   memory: [
