@@ -135,10 +135,11 @@ export const APPROVAL_ROUTES: readonly Route[] = [
     body: Type.Object({ hash, comment, tellUser }, { additionalProperties: false }),
     response: Decided,
     handle({ context, person, params: { approval }, body }) {
-      if (body.comment.trim() === '')
+      if (body.comment.trim() === '') {
         throw new ApiError(422, 'invalid-request', 'a rejection needs a reason in "comment"', {
           fields: [{ path: '/comment', problem: 'must give the reason for the rejection' }],
         });
+      }
       return decide(context, approval, 'reject', body, person.name);
     },
   }),
