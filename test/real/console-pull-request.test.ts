@@ -13,7 +13,9 @@ describe.skipIf(!hasGitea || noChromium)('with Gitea and Chromium, the console',
     await ui.goto(`/runs/1/tasks/${task}`);
     await ui.see(`Task ${task}`, '.page-head');
     await ui.press('Open pull request…');
+    const answered = ui.page.waitForResponse(/\/pull-request$/, { timeout: 240_000 });
     await ui.press('Open pull request');
+    return (await answered).json();
   }
 
   beforeAll(async () => {
@@ -43,7 +45,7 @@ describe.skipIf(!hasGitea || noChromium)('with Gitea and Chromium, the console',
   });
 
   it("opens a pull request with only the task's change, and links to it", async () => {
-    await openPullRequest('c');
+    expect(await openPullRequest('c')).toEqual({ url: expect.stringMatching(/\/pulls\/1$/) });
     await ui.page.getByRole('button', { name: 'Update pull request…' }).waitFor();
     const pulls = await forge('/pulls');
     expect(pulls).toMatchObject([{ title: 'Task c', head: { ref: 'skein/1-c' }, base: { ref: 'main' } }]);

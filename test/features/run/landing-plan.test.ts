@@ -157,12 +157,13 @@ describe('skein land', TIMEOUT, () => {
     await site.run({ f: 'echo 1 > f' }, ...QUICK);
     const waiting = join(site.outside, 'waiting');
     const hook = `#!/bin/sh\ntouch ${waiting}; while [ -e ${waiting} ]; do sleep 0.1; done\n`;
-    git(site.top, 'config', 'core.hooksPath', site.outside);
-    writeFileSync(join(site.outside, 'commit-msg'), hook, { mode: 0o755 });
+    git(site.top, 'config', 'core.hooksPath', '.git/hooks');
+    writeFileSync(join(site.top, '.git/hooks/commit-msg'), hook, { mode: 0o755 });
     const landing = site.typed('land');
     await until(() => existsSync(waiting));
-    await decide(site);
+    const decided = await decide(site);
     rmSync(waiting);
+    expect(decided.code).toBe(0);
     expect(await landing).toMatchObject({ code: 1, what: expect.stringContaining(what) });
     expect(landedFiles(site.top)).toEqual([]);
   });

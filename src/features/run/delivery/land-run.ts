@@ -2,6 +2,7 @@
  * Implements `skein land`: it runs the checks on a run's commits as applied to the user's checked-out branch, and then moves that
  * branch.
  */
+import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { violationText } from '../../../core/structures/plain-names.ts';
 import { sha256Hex } from '../../../core/kernel/index.ts';
@@ -21,6 +22,7 @@ import { RECHECKED_TRAILER, completionTrailer, reworded, verdictTrailer } from '
 import type { LocalLandSite } from './land-site.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import type { LandOptions, LandReport, RunView } from '../types.ts';
+import { createUnrecordedRun, removeOrphanedRuns, removeRunDirectories } from '../workspace/unrecorded-run-files.ts';
 import { installHints } from './install-hint.ts';
 import { carriedTasks, confirmSelection, type Selection, selectTasks, withheldError } from './task-selection.ts';
 import { catchProblem } from './reply-to-task.ts';
@@ -31,6 +33,7 @@ import { recheck, runHaltScopes } from './recheck.ts';
 import { findDelivered } from './withheld-tasks.ts';
 import type { Outcome } from '../../../platform/types.ts';
 
+const HOOKS_PREFIX = 'hooks-';
 const LANDING_METHODS = { fastForward: 'fast-forward', rebase: 'rebase', nothing: 'already there' } as const;
 
 /**
@@ -265,9 +268,13 @@ class Lander {
 
   async #apply(plan: LandPlan, placement: Placement, checked: Checked): Promise<LandReport> {
     const { io, repository, places } = this.#site;
+    // The run's own workspaces are removed whenever one of its sessions ends, which a reply or a dismissal can cause at any time.
+    const owner = HOOKS_PREFIX + randomUUID().slice(0, 8);
+    await removeOrphanedRuns(repository, HOOKS_PREFIX);
+    await createUnrecordedRun(owner, places);
     const final = await applyCommitRules(io, repository, plan, {
       hooks: this.#options.hooks ?? true,
-      scratch: join(places.workspaces(this.#view.run.spec.run), `hooks.${process.pid}`),
+      scratch: join(places.workspaces(owner), 'hooks'),
       prepare: async (tree) =>
         (await import('../../../shared/workspace/environment/install/node.ts')).copyUserModules(
           tree,
@@ -277,7 +284,7 @@ class Lander {
       rebased: ({ task, tree, message }, later) =>
         withVerdict(message, checked.verdicts, later, checked.keepLabel.has(task) ? tree : null),
       reword: (task, message) => this.#reword(task, message),
-    });
+    }).finally(() => removeRunDirectories(owner, places));
     if (!final.ok) throw this.#refusal(final);
     await refuseIfHalted(this.#site, this.#view); // check again, because hooks can take a long time
     const named = plan.commits.map(({ task }) => task);

@@ -118,7 +118,11 @@ async function objectionToCarried(
   const rounds = roundsOf(earlier.tasks, first);
   const own = ownCommits(rounds);
   const isOutdated = !carried.tasks.includes(own.at(-1)!);
-  const outdated: Objection = { reason: 'not-corrected', detail: 'it has a corrected version, which must land first', cause: 'has been corrected since' };
+  const outdated: Objection = {
+    reason: 'not-corrected',
+    detail: 'it has a corrected version, which must land first',
+    cause: 'has been corrected since',
+  };
   const isDismissed = (await dismissedTasks(repository, earlier)).has(first.spec.id);
   const objection = objectionTo(rounds, isDismissed) ?? (isOutdated ? outdated : null);
   if (objection === null) return null;
