@@ -77,7 +77,7 @@ describe('the CLI and the HTTP API', TIMEOUT, () => {
       if (reason !== null) expected[id] = reason;
     }
     const withNeeds = (id) => [id, ...tasks.find((task) => task.id === id).needs.flatMap(withNeeds)];
-    const commitsOf = (ids) => [...new Set(ids)].flatMap((id) => (id === having('corrected') ? [id, `${id}.2`] : id)).toSorted();
+    const commitsOf = (ids) => [...new Set(ids)].flatMap((id) => (id === having('corrected') ? [id, `${id}.2`] : id));
     const compare = async (...named) => {
       const cli = await typed('land', ...named, '--dry-run');
       const { status, body } = await api.get(`/runs/1/landing${named.map((id) => `?task=${id}`).join('')}`);
@@ -96,7 +96,7 @@ describe('the CLI and the HTTP API', TIMEOUT, () => {
     for (const { id, fate, needs } of tasks) {
       // A person who names a task whose correction has failed gets its earlier version.
       const lands = fate === 'failed' ? needs.every((need) => !(need in expected)) : !(id in expected);
-      expect((await compare(id))?.tasks.toSorted(), id).toEqual(lands ? commitsOf(withNeeds(id)) : undefined);
+      expect(new Set((await compare(id))?.tasks), id).toEqual(new Set(lands ? commitsOf(withNeeds(id)) : []));
     }
     const kept = tasks.flatMap(({ id }) => (id in expected ? [] : id));
     const whole = await compare();

@@ -268,7 +268,7 @@ describe('land and pr', () => {
     expect(asked).toEqual([['12', ['parse']]]);
     expect(out).toContain('main  aaaaaaaaa..bbbbbbbbb (fast-forward)  1 task\n');
     expect(out).toContain('to undo: git switch --no-overwrite-ignore -C main aaaaaaaaaaaa');
-    const leftOut = ['a', 'b'].map((task) => ({ task, title: task, reason: 'unfinished', detail: 'it is not finished' }));
+    const leftOut = ['a', 'b'].map((id) => ({ task: id, title: id, reason: 'unfinished', detail: 'it is not finished' }));
     const unfinished = fleetOf({ ...stored(), land: async () => ({ ok: true, value: { ...report, leftOut } }) });
     expect((await skein(['land', '12'], { ...plain, world: unfinished }).done).out).toContain(
       'not included: 2 unfinished tasks; see skein status 12\n',

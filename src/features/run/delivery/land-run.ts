@@ -272,19 +272,24 @@ class Lander {
     const owner = HOOKS_PREFIX + randomUUID().slice(0, 8);
     await removeOrphanedRuns(repository, HOOKS_PREFIX);
     await createUnrecordedRun(owner, places);
-    const final = await applyCommitRules(io, repository, plan, {
-      hooks: this.#options.hooks ?? true,
-      scratch: join(places.workspaces(owner), 'hooks'),
-      prepare: async (tree) =>
-        (await import('../../../shared/workspace/environment/install/node.ts')).copyUserModules(
-          tree,
-          repository,
-          places.prepared,
-        ),
-      rebased: ({ task, tree, message }, later) =>
-        withVerdict(message, checked.verdicts, later, checked.keepLabel.has(task) ? tree : null),
-      reword: (task, message) => this.#reword(task, message),
-    }).finally(() => removeRunDirectories(owner, places));
+    let final: Awaited<ReturnType<typeof applyCommitRules>>;
+    try {
+      final = await applyCommitRules(io, repository, plan, {
+        hooks: this.#options.hooks ?? true,
+        scratch: join(places.workspaces(owner), 'hooks'),
+        prepare: async (tree) =>
+          (await import('../../../shared/workspace/environment/install/node.ts')).copyUserModules(
+            tree,
+            repository,
+            places.prepared,
+          ),
+        rebased: ({ task, tree, message }, later) =>
+          withVerdict(message, checked.verdicts, later, checked.keepLabel.has(task) ? tree : null),
+        reword: (task, message) => this.#reword(task, message),
+      });
+    } finally {
+      await removeRunDirectories(owner, places);
+    }
     if (!final.ok) throw this.#refusal(final);
     await refuseIfHalted(this.#site, this.#view); // check again, because hooks can take a long time
     const named = plan.commits.map(({ task }) => task);

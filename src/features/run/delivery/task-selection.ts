@@ -84,11 +84,13 @@ export function withheldError(
 export async function confirmSelection(repository: string, view: RunView, request: SelectionRequest): Promise<void> {
   const { run } = view.run.spec;
   const now = readRun(repository, run);
-  if (now === null)
+  if (now === null) {
     throw new ProblemError({ kind: 'refused', what: `run ${run} was dropped meanwhile`, ...nextStep('list-runs') });
+  }
   const selection = await selectTasks(repository, now, request);
-  if (selection.isRefused)
+  if (selection.isRefused) {
     throw withheldError(now, selection, `a task of run ${run} was dismissed or sent back, and is not delivered`);
+  }
 
   // A quick correction is ready again by now, but is not among the commits that were checked.
   const rounds = groupRounds(now.tasks);
