@@ -36,7 +36,7 @@ const AGENT = `printf %s "$SKEIN_PROMPT" > "$(dirname "$0")/prompt"
 case "$SKEIN_PROMPT" in
 'Write a reproduction'*) ${ABOUT_TEST}
 ;;
-*'Like this'*) cat "$SKEIN_ATTACHMENTS"/*.png | tr -cd a-z > shop.html;;
+*'See the attachment'*) cat "$SKEIN_ATTACHMENTS"/*.png | tr -cd a-z > shop.html;;
 *'Restyle home'*) echo new home > home.html;;
 *'Restyle shop'*) echo new shop > shop.html;;
 *'Name the team'*) echo our team > about.html;;
