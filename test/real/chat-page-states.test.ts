@@ -22,7 +22,7 @@ describe.skipIf(executable === undefined)('with Chromium, the chat page', { time
   beforeAll(async () => (browser = await openBrowser()) && undefined, 120_000);
   afterAll(() => browser.close());
 
-  async function openChat({ script = shop, policy = undefined } = {}) {
+  async function openChat({ script = shop, policy } = {}) {
     const { url, requests } = await modelServer(script);
     const support = SDKS[0].chatAgent(url, { refund: { needsApproval: true, execute: () => 'refunded' } });
     const home = newHome();
