@@ -231,7 +231,7 @@ class Client:
         self._http.request("POST", f"/approvals/{_segment(approval_id)}/approve", present(comment=comment))
 
     def reject(self, approval_id: str, comment: str, *, tell_user: bool = False) -> None:
-        """Refuses what waits, for the reason `comment`. Only with `tell_user` does the end user get it. Raises as `approve` does."""
+        """Refuses what waits, for the reason `comment`. The end user sees it only with `tell_user`. Raises like `approve`."""
         told = {"tellUser": True} if tell_user else {}
         self._http.request("POST", f"/approvals/{_segment(approval_id)}/reject", {"comment": comment, **told})
 
