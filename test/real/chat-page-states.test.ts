@@ -126,7 +126,7 @@ describe.skipIf(executable === undefined)('with Chromium, the chat page', { time
   it.each([
     ['approve', {}, 'done'],
     ['reject', {}, 'rejected by a reviewer'],
-    ['reject', { tellUser: true }, 'rejected by a reviewer: too late'],
+    ['reject', { tellUser: true }, 'rejected by a reviewer: "too late"'],
   ])("follows an operator's decision to %s with %j", async (decision, options, state) => {
     const { app, page, say, shows, waiting } = await openChat();
     await say('refund A');

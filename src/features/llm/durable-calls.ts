@@ -36,7 +36,6 @@ import { InlineCall } from './inline-tools.ts';
 import { PromptLog } from './prompt-log.ts';
 import { isModelRetryable, STEP_DEFAULTS, wasAccepted } from './retries.ts';
 import { decisionName, defaultReason, type StoredDecision, StoredDecisions, taggedReason } from './stored-decisions.ts';
-import { StaffTextFilter } from './staff-text-filter.ts';
 import { asCaller } from './sub-agents.ts';
 import { toolKeys } from './tool-keys.ts';
 import { combineSignals, enclosingTool, refuseInToolStep, type RunTool, toJson, type ToolCall, ToolSteps } from './tool-step.ts';
@@ -166,7 +165,6 @@ export class DurableCalls {
   readonly #prompts: PromptLog;
   readonly #sdk: () => object;
   readonly #tools: ToolSteps;
-  readonly #staffText = new StaffTextFilter();
   /** The ids of the calls whose real output is only in the stream, where nothing may replace it. */
   readonly #lostResults = new Set<string>();
   /** In a sub-agent: the ids of the calls that have asked for approval, which its caller's chat shows. */
@@ -227,8 +225,7 @@ export class DurableCalls {
       }
     };
     try {
-      const identify = (): string => this.#staffText.restore(identifyModelCall(call));
-      const options = { ...STEP_DEFAULTS, ...this.#options.modelStep, estimate, identify };
+      const options = { ...STEP_DEFAULTS, ...this.#options.modelStep, estimate, identify: () => identifyModelCall(call) };
       return (await this.#ctx.step(call.kind ?? 'model', attempt, options)) as T;
     } catch (error) {
       const { thrown, wasAborted } = restoreFailure(error, this.#sdk());
@@ -359,8 +356,7 @@ export class DurableCalls {
       [DECISION]: { name: stored?.name ?? decisionName(call, wasAsked ? tag : undefined), denial },
     };
     const isUnstored = stored === undefined && denial !== undefined && predates(this.#ctx, 'storedDenials');
-    const decided: Decision = isUnstored ? { allowed: false, reason: denial } : await this.#ctx.authorize(name, input, options);
-    const verdict = decided.allowed ? decided : this.#staffText.result(toolCallId, decided);
+    const verdict: Decision = isUnstored ? { allowed: false, reason: denial } : await this.#ctx.authorize(name, input, options);
     if (verdict.allowed && approval === undefined) return verdict;
     if (approval === undefined) void this.#write({ ...request, isAutomatic: true });
     const reason = verdict.allowed ? undefined : verdict.reason;
@@ -397,15 +393,11 @@ export class DurableCalls {
         return this.#tools.run(call, options, callerSignal, run, show);
       });
     } catch (error) {
-      const shown = this.#staffText.error(toolCallId, error);
-      void this.#write({ type: 'tool-output-error', toolCallId, errorText: errorMessage(shown) });
-      // A fatal error goes to the handler, and not to the model.
-      throw call.isErrorFatal === true ? error : shown;
+      void this.#write({ type: 'tool-output-error', toolCallId, errorText: errorMessage(error) });
+      throw error;
     } finally {
       endShield?.();
     }
-    // Only a tool that is no step can call an agent or ask for approval, and so learn of a rejection.
-    if (isInline) output = this.#staffText.result(toolCallId, output);
     if (inline?.isResultLost === true) this.#lostResults.add(toolCallId);
     if (call.isWithheld !== true) this.showOutput(toolCallId, output);
     return output;

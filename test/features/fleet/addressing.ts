@@ -251,10 +251,10 @@ export function addressingTests(open) {
       await decide({ key: 'refund', n: 'refunds need a person' }, 'reject', { by: 'support', comment: 'too late' }),
     ).toMatchObject([
       { reason: 'refunds need a person' },
-      { allowed: false, reason: expect.stringMatching(/^rejected by support .*: too late$/) },
+      { allowed: false, reason: 'rejected by a reviewer' },
     ]);
     for (const key of ['call1', 'call2', 'call3']) {
-      expect((await decide({ key }, 'reject', { comment: 'no' }))[1]).toMatch(/rejected by .*: no$/);
+      expect((await decide({ key }, 'reject', { comment: 'no' }))[1]).toMatch(/rejected by a reviewer$/);
     }
     expect(await app.deadLetters()).toEqual([]);
   });

@@ -53,6 +53,8 @@ describe.each(TEAMS)('with $name', { timeout: 60_000 }, (sdk) => {
     },
     'a call that fails a sub-agent': (url) => viaAgent(url, (task, ctx) => ctx.call(Pay, task)),
     'a call whose error a sub-agent returns': (url) => viaAgent(url, (task, ctx) => ctx.call(Pay, task).catch(String)),
+    'a call whose error a sub-agent rewords': (url) =>
+      viaAgent(url, (task, ctx) => ctx.call(Pay, task).catch(({ message }) => message.replaceAll(/[():]/g, ''))),
   };
 
   it.each(Object.keys(FLEETS))('the rejection of %s stays with staff', async (name) => {
@@ -70,7 +72,7 @@ describe.each(TEAMS)('with $name', { timeout: 60_000 }, (sdk) => {
       const { url, requests } = await modelServer(team);
       const seen = await converse(fleet({ name: 'shop', ...FLEETS[name](url) }), requests, reject({ tellUser: true }));
       for (const text of Object.values(seen)) {
-        expect(text).toContain('rejected by a reviewer: a serial returner');
+        expect(text).toMatch(/rejected by a reviewer: \\+"a serial returner/);
         expect(text).not.toContain('brenda');
       }
     },

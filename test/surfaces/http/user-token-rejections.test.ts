@@ -28,20 +28,21 @@ async function rejected(contract, body = {}) {
 }
 
 it.each([Refund, Chat])(
-  'keeps the rejection of $name from the token and the export, but not from the program',
+  'keeps the rejection of $name from the token, the export and the sender, but not from the dead letter',
   async (contract) => {
     const { id, ...seen } = await rejected(contract);
 
     expect(seen.info.error).toBe('the message has failed');
     expect(JSON.stringify([seen, await app.exportUser('ann')])).not.toMatch(/\bada\b|serial returner/);
-    await expect(app.result(id)).rejects.toThrow(/rejected by ada .*: a serial returner/);
+    await expect(app.result(id)).rejects.toThrow(/rejected by a reviewer$/);
+    expect((await app.deadLetters())[0].detail).toMatch(/rejected by ada .*: a serial returner$/);
   },
 );
 
 it('gives the token a comment that is meant for the user', async () => {
   const { info, result, events } = await rejected(Refund, { tellUser: true });
 
-  const told = 'the message was rejected by a reviewer: a serial returner';
+  const told = 'the message was rejected by a reviewer: "a serial returner"';
   expect([info.error, result.error.message, events.at(-1).data.error]).toEqual([told, told, told]);
   expect((await app.exportUser('ann')).report.approvals.at(-1)).toMatchObject({
     decision: 'reject',

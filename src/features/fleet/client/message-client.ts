@@ -95,7 +95,7 @@ export class MessageClient {
         .map((request) => ({ id: request.id, reason: request.reason }));
       return approvals.length === 0 ? { id, state: 'pending' } : { id, state: 'held', approvals };
     }
-    if ('value' in outcome) return { id, state: 'completed', result: withoutStaffText(outcome.value) };
+    if ('value' in outcome) return { id, state: 'completed', result: outcome.value };
     const { code, reason, message } = outcome.error;
     if (!FAILURES.has(code)) throw decodeError(outcome.error);
     if (code === 'cancelled') return { id, state: code };

@@ -50,7 +50,6 @@ export {
   matchesSignal,
   TOOL_TYPE,
   USER_TOKEN_PERSON,
-  withoutStaffText,
 } from './core/index.ts';
 export { describeFlow, type FlowDescription, type FlowEngine, type FlowInternals, guarded } from './definition/description.ts';
 export {

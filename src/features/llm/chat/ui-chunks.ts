@@ -8,7 +8,6 @@
  */
 import { isPlainObject, setField } from '../../../core/kernel/index.ts';
 import type { SubAgentEvent } from '../../fleet/engine/core/handlers/relay.ts';
-import { withoutStaffText } from '../../fleet/engine/core/staff-text.ts';
 import { readSubAgentEvent, RETRACTION, type Retraction, SubAgentChunks } from './sub-agent-chunks.ts';
 import type { UiChunk, UiPart } from './ui-types.ts';
 
@@ -86,8 +85,7 @@ export class UiChunks {
       if (chunk.type === 'start-step') this.#step = [];
       else if (chunk.type !== RETRACTION && chunk.transient !== true) this.#step.push(chunk);
     }
-    // A handler may have written a rejection to the stream itself. A tool's own data stays as it is.
-    return chunks.map((chunk) => ('input' in chunk || 'output' in chunk ? chunk : withoutStaffText(chunk)));
+    return chunks;
   }
 
   #subAgentChunk(event: SubAgentEvent): UiChunk[] {

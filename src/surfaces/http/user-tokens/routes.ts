@@ -3,7 +3,7 @@
  * `forUser`. They accept only the fields that they name, and check the message's contract first.
  */
 import type { TObject, TSchema } from 'typebox';
-import { COMMENT_CHARS_MAX, type MessageInfo, type StreamEvent, withoutStaffText } from '../../../features/fleet/engine/index.ts';
+import { COMMENT_CHARS_MAX, type MessageInfo, type StreamEvent } from '../../../features/fleet/engine/index.ts';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { ProblemError } from '../../../platform/problem.ts';
@@ -180,6 +180,6 @@ function notOpen(): ApiError {
 }
 
 function withoutCause(outcome: ResultResponse): ResultResponse {
-  if (outcome.error === undefined) return withoutStaffText(outcome);
+  if (outcome.error === undefined) return outcome;
   return { ...outcome, error: { message: endText(outcome.state, outcome.error.message), reason: null } };
 }

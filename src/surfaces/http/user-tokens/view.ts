@@ -9,7 +9,6 @@ import {
   type StreamEvent,
   TOOL_TYPE,
   type UserView,
-  withoutStaffText,
 } from '../../../features/fleet/engine/index.ts';
 import { isPlainObject, SkeinError } from '../../../core/kernel/index.ts';
 import type { Person } from '../person.ts';
@@ -48,7 +47,7 @@ export class TokenView {
       return isApproval ? [{ kind: 'approval', name: '', until: null } as const] : [];
     });
     const optional = { ...(name !== undefined && { name }), ...(error !== undefined && { error: endText(state, error) }) };
-    return { id, type, state, status: withoutStaffText(status), attributes: {}, waitsFor, ...optional };
+    return { id, type, state, status, attributes: {}, waitsFor, ...optional };
   }
 
   /** The requests for approval that the user may answer. A policy adds its reason to the tool's, so such a request is left out. */
@@ -87,7 +86,7 @@ export function endText(state: string, cause: string): string {
 /** Also covers what the model adapters write: a tool's error, and the rule or the operator that has denied a call. */
 export function withoutCauses(event: StreamEvent): StreamEvent {
   if (event.type === 'end') return event.error === undefined ? event : { ...event, error: endText(event.state, event.error) };
-  return event.type === 'chunk' ? { ...event, data: filterChunk(withoutStaffText(event.data)) } : event;
+  return event.type === 'chunk' ? { ...event, data: filterChunk(event.data) } : event;
 }
 
 function filterChunk(data: unknown): unknown {

@@ -18,6 +18,7 @@ import { deleteLog, type Item } from './items.ts';
 import type { Lifecycle } from './lifecycle.ts';
 import { BROKER_AGENT } from './plan.ts';
 import { addRejections, noteRetry, pickRejections } from './rejections.ts';
+import { withRejecter } from './staff-text.ts';
 import { itemMessageId, pickProgress, type Retained, RetainedItems } from './retention/retained.ts';
 import type { FlowMessage } from './handlers/run-payload.ts';
 import type { Ending, StoredError } from './handlers/steps.ts';
@@ -118,8 +119,11 @@ export class Recovery {
     const idempotencyKey = `again ${letter}${item?.record.resultId === undefined ? '' : ` ${item.record.resultId}`}`;
     const extraFields = { correlation, causation: correlation, approvals, idempotencyKey, traceparent: packTrace(message) };
     const envelope = makeEnvelope(work.contracts.get(type)!, data, { ...addressing, ...extraFields });
+    const rejection = item?.record.earlierRejections?.at(-1);
+    const isRejected = rejection !== undefined && rejection.retry === undefined;
+    const detail = isRejected ? withRejecter(refusal.detail, rejection) : refusal.detail;
     // `bury` adds the envelope to the host's dead letters.
-    out.bury(envelope, refusal, item?.record.tries ?? [], item === null ? {} : diagnose(item));
+    out.bury(envelope, { ...refusal, detail }, item?.record.tries ?? [], item === null ? {} : diagnose(item));
     this.#recordFailure(agent, message, refusal, item, context.now, out);
     return letter;
   }

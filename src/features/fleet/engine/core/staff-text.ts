@@ -1,7 +1,6 @@
 /**
- * Keeps what staff write, and their names, from end users and models. A rejection or a halt reaches a handler as a sentence that
- * Skein has written, and travels on inside other texts: errors of callers, of other partitions and fleets, and whatever a handler
- * makes of it. No field survives all that, so the boundaries to a user recognize the sentence itself.
+ * Keeps what staff write, and their names, from end users and models. The reason that a rejected message fails with never has
+ * either, so a handler may pass it on. Only records for staff have them: the dead letter, the ledger and the refusals of a halt.
  */
 import { isPlainObject } from '../../../../core/kernel/index.ts';
 import { parseJson } from '../../../../core/kernel/parse-json.ts';
@@ -11,13 +10,13 @@ import type { ApprovalDecision } from './approval-decision.ts';
 export const USER_TOKEN_PERSON = 'user-token:';
 export const CHAT_USER_PERSON = 'chat-user:';
 
-const TOLD = ', who tells the user';
 const BY_STAFF = 'rejected by a reviewer';
+const TOLD_REJECTION = new RegExp(`${BY_STAFF}: ".*"`, 's');
 
-/** The first alternative is from `describeRejection`. The others are the refusals of a halted host, and of a frozen one. */
+/** The first alternative is from `withRejecter`. The others are the refusals of a halted host, and of a frozen one. */
 const STAFF_SENTENCE = new RegExp(
   [
-    String.raw`rejected by (?<by>(?:(?!rejected by ).){0,255}?) \(operator:local/[\da-f]{8}\)(?<told>${TOLD})?(?<rest>.*)`,
+    String.raw`rejected by (?<by>(?:(?!rejected by ).){0,255}?) \(operator:local/[\da-f]{8}\)`,
     String.raw`\((?<halt>halt/\d+) by `,
     String.raw`(?<stop>halt/\d+) \([^)]{1,300}\) by `,
     String.raw` is frozen by .{1,1024}?: no new work starts \(`,
@@ -29,43 +28,35 @@ export function isEndUser(by: string): boolean {
   return by.startsWith(USER_TOKEN_PERSON) || by.startsWith(CHAT_USER_PERSON);
 }
 
-/** The reason that the handler and staff get. */
+/** The reason that handlers and senders get. It has a comment only if the user wrote it, or is meant to read it. */
 export function describeRejection({ by, comment, tellUser }: ApprovalDecision): string {
-  if (comment === '') return `rejected by ${by}`;
-  return `rejected by ${by}${tellUser === true ? TOLD : ''}: ${comment}`;
+  if (isEndUser(by)) return comment === '' ? 'rejected by the user' : `rejected by the user: ${comment}`;
+  return tellUser === true && comment !== '' ? `${BY_STAFF}: "${comment}"` : BY_STAFF;
 }
 
-/** The rejection in a text, as a user may read it, if staff have chosen to tell the user their comment. */
+/** For a dead letter: adds who has rejected, and their comment, to a text that has the reason from `describeRejection`. */
+export function withRejecter(text: string, { by, comment }: Pick<ApprovalDecision, 'by' | 'comment'>): string {
+  const sentence = comment === '' ? `rejected by ${by}` : `rejected by ${by}: ${comment}`;
+  return text.replace(`${BY_STAFF}: "${comment}"`, BY_STAFF).replace(BY_STAFF, () => sentence);
+}
+
+/** The rejection in a text, if staff have chosen to tell the user their comment. */
 export function findToldRejection(text: string): string | undefined {
-  const shown = withoutStaffText(text);
-  const start = shown.indexOf(`${BY_STAFF}: `);
-  return start < 0 ? undefined : shown.slice(start);
+  return TOLD_REJECTION.exec(withoutStaffText(text))?.[0];
 }
 
 /**
- * Removes staff's names and comments from every string in a value. A comment has no marked end, so its string ends there. A value
- * without any is returned as it is. `onChange` gets each string that was changed.
+ * Removes staff's names and comments from every string in a stored record. A comment has no marked end, so its string ends there.
+ * A value without any is returned as it is.
  */
-export function withoutStaffText<T>(value: T, onChange?: (original: string, shown: string) => void): T {
-  const visited = new Map<unknown, unknown>();
-  const visit = (part: unknown): unknown => {
-    if (typeof part === 'string') {
-      const shown = filterString(part);
-      if (shown !== part) onChange?.(part, shown);
-      return shown;
-    }
-    if (!Array.isArray(part) && !isPlainObject(part)) return part;
-    if (visited.has(part)) return visited.get(part);
+export function withoutStaffText<T>(value: T): T {
+  if (typeof value === 'string') return filterString(value) as T;
+  if (!Array.isArray(value) && !isPlainObject(value)) return value;
 
-    visited.set(part, part); // for a cycle
-    const before: [string, unknown][] = Object.entries(part);
-    const after = before.map(([key, child]) => [key, visit(child)] as const);
-    if (after.some(([, child], i) => !Object.is(child, before[i]![1]))) {
-      visited.set(part, Array.isArray(part) ? after.map(([, child]) => child) : Object.fromEntries(after));
-    }
-    return visited.get(part);
-  };
-  return visit(value) as T;
+  const before: [string, unknown][] = Object.entries(value);
+  const after = before.map(([key, child]) => [key, withoutStaffText(child)] as const);
+  if (after.every(([, child], i) => Object.is(child, before[i]?.[1]))) return value;
+  return (Array.isArray(value) ? after.map(([, child]) => child) : Object.fromEntries(after)) as T;
 }
 
 function filterString(text: string): string {
@@ -76,10 +67,9 @@ function filterString(text: string): string {
   if (parsed !== undefined) return JSON.stringify(withoutStaffText(parsed));
 
   const before = text.slice(0, match.index);
-  const { by, told, rest = '', halt, stop } = match.groups!;
+  const { by, halt, stop } = match.groups ?? {};
   if (halt !== undefined) return `${before}(${halt})`;
   if (stop !== undefined) return before + stop;
   if (by === undefined) return `${before} is frozen`;
-  if (isEndUser(by)) return `${before}rejected by the user${filterString(rest)}`;
-  return before + BY_STAFF + (told === undefined ? '' : filterString(rest));
+  return before + (isEndUser(by) ? 'rejected by the user' : BY_STAFF);
 }
