@@ -4291,6 +4291,12 @@ export interface components {
             readonly alerts: readonly string[];
             /** @description The commands that continue the run, in order */
             readonly next: readonly string[];
+            /** @description `next`, with the action that each command stands for */
+            readonly steps: readonly {
+                /** @enum {string} */
+                readonly action: "list-runs" | "start-run" | "show-run" | "resume-run" | "review" | "reply" | "land" | "lift-halt" | "show-dead-letters" | "try-again" | "raise-limit" | "sign-in" | "correct-input";
+                readonly command: string;
+            }[];
             readonly startedBy: string | null;
             /** @description Whether a halt refuses everything that would open, continue or deliver it */
             readonly isHalted: boolean;

@@ -3,6 +3,7 @@ import { plural } from '../../core/kernel/plural.ts';
 import type { work } from '../../core/contracts/index.ts';
 import { labelText, NO_TEST_RAN } from '../../core/protocol/runs/completion.ts';
 import { type EvidenceDetail, evidenceLines, NOT_MEASURED } from '../../features/run/verdict/evidence-display.ts';
+import type { NextStep } from '../../platform/next-step.ts';
 import type { RunSummary } from './schema.ts';
 import { costAmount, money } from './terminal.ts';
 
@@ -79,24 +80,40 @@ export function hasCheckPassed({ status, notCompared }: { readonly status: strin
   return status === 'green' && notCompared !== NO_TEST_RAN;
 }
 
+/** One thing that a person does to continue a run. */
+export interface RunStep {
+  readonly action: NextStep['action'];
+  readonly command: string;
+}
+
+export function continueCommands(summary: RunSummary): string[] {
+  return continueSteps(summary).map(({ command }) => command);
+}
+
 /**
- * The commands that continue a stopped run, in order: lift its halts, answer its agents, review held changes, and resume. A
- * halt's `ends` is the command that lifts it. If that is empty, the halt is permanent, and no commands are returned.
+ * The steps that continue a stopped run, in order: lift its halts, answer its agents, review held changes, and resume. A halt's
+ * `ends` is the command that lifts it. If that is empty, the halt is permanent, and there are no steps.
  */
-export function continueCommands({ run, halts, exit, reason, tasks: all }: RunSummary): string[] {
+export function continueSteps({ run, halts, exit, reason, tasks: all }: RunSummary): RunStep[] {
   if (halts.some(({ ends }) => ends === '')) return [];
   const tasks = all.filter(({ dismissed }) => dismissed !== true);
   // If the run stopped at a limit, a plain resume would hit it again. In that case, the explanation of the exit code (`exit.why`)
   // contains a resume command with a higher limit, which is extracted here.
   const [resumeCommand = `skein resume ${run}`] =
     /skein resume \d+(?: --(?!yes)[a-z-]+[ =][\w.=]+)+(?: --yes)?/.exec(exit.why) ?? [];
-  const review = tasks.some(({ state }) => state === 'held') ? [`skein review ${run}`] : [];
-  const replies = tasks.flatMap(({ state, next }) => (state === 'needs-input' ? [next!] : [])).slice(0, REPLIES_SHOWN);
+  const steps: RunStep[] = halts.map(({ ends }) => ({ action: 'lift-halt', command: ends }));
+  for (const { next = '' } of tasks.filter(({ state }) => state === 'needs-input').slice(0, REPLIES_SHOWN)) {
+    steps.push({ action: 'reply', command: next });
+  }
+  if (tasks.some(({ state }) => state === 'held')) steps.push({ action: 'review', command: `skein review ${run}` });
+
   // Do not suggest a resume if the run only waits for a person, and no other task could start. A `ready` task could. A `waiting`
   // task also counts, unless the run stopped for input.
   const needsOnlyPerson =
     awaitsPerson(reason) && tasks.every(({ state }) => state !== 'ready' && (state !== 'waiting' || reason === 'input'));
-  return [...halts.map(({ ends }) => ends), ...replies, ...review, ...(needsOnlyPerson ? [] : [resumeCommand])];
+  if (needsOnlyPerson) return steps;
+  // A resume can raise the limit of the cost by itself. Any other limit needs the command.
+  return [...steps, { action: resumeCommand.includes(' --limit') ? 'raise-limit' : 'resume-run', command: resumeCommand }];
 }
 
 /** The status text for a task that was still unfinished when its run stopped. */

@@ -249,10 +249,7 @@ export function addressingTests(open) {
     ]);
     expect(
       await decide({ key: 'refund', n: 'refunds need a person' }, 'reject', { by: 'support', comment: 'too late' }),
-    ).toMatchObject([
-      { reason: 'refunds need a person' },
-      { allowed: false, reason: 'rejected by a reviewer' },
-    ]);
+    ).toMatchObject([{ reason: 'refunds need a person' }, { allowed: false, reason: 'rejected by a reviewer' }]);
     for (const key of ['call1', 'call2', 'call3']) {
       expect((await decide({ key }, 'reject', { comment: 'no' }))[1]).toMatch(/rejected by a reviewer$/);
     }

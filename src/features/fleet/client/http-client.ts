@@ -2,6 +2,7 @@
 import { copyJson } from '../../../core/kernel/copy.ts';
 import { InvalidOptionError, SkeinError, TimeoutError } from '../../../core/kernel/errors.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
+import type { ShownRejection } from '../../../core/structures/rejection-history.ts';
 import type { MessageId, MessageInfo, MessageMethods, ResultOptions, SendOptions, UserMethodName } from '../engine/index.ts';
 import { messageStream, type StreamEvent, type StreamOptions } from '../engine/streams/stream-events.ts';
 import { type Call, type ClientOptions, messageFailureError, Transport } from './http-transport.ts';
@@ -32,14 +33,7 @@ export interface PendingApproval {
   /** Its data, unless that is large. */
   readonly data?: unknown;
   /** The rejections that have led up to it, with times in ISO 8601. A user token gets none. */
-  readonly rejections?: readonly {
-    readonly by: string;
-    readonly comment: string;
-    readonly at: string;
-    readonly isSameRequest: boolean;
-    readonly retriedAt?: string;
-    readonly retriedBy?: string;
-  }[];
+  readonly rejections?: readonly ShownRejection[];
 }
 
 /**

@@ -15,7 +15,9 @@ it.each([
 });
 
 it.each([undefined, true])('gives a dead letter the name and the comment once, with tellUser: %s', (tellUser) => {
-  expect(inDeadLetter(decision('bob', 'costs $& more', tellUser))).toBe('rejected by bob (operator:local/0a1b2c3d): costs $& more');
+  expect(inDeadLetter(decision('bob', 'costs $& more', tellUser))).toBe(
+    'rejected by bob (operator:local/0a1b2c3d): costs $& more',
+  );
 });
 
 it.each([

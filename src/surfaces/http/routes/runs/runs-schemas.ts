@@ -1,6 +1,7 @@
 /** The response schemas of the routes for runs of coding agents. Costs are in millionths of a USD. */
 import type { Static, TSchema } from 'typebox';
 import { Type } from '../../../../core/protocol/index.ts';
+import { NEXT_ACTIONS } from '../../../../platform/next-step.ts';
 
 export const Text = Type.String();
 export const Texts = Type.Array(Text);
@@ -157,6 +158,9 @@ export const Run = Type.Object(
     notes: Type.Array(Text, { description: 'Skipped tasks, measurements and warnings' }),
     alerts: Texts,
     next: Type.Array(Text, { description: 'The commands that continue the run, in order' }),
+    steps: Type.Array(Type.Object({ action: Type.Enum([...NEXT_ACTIONS]), command: Text }), {
+      description: '`next`, with the action that each command stands for',
+    }),
     startedBy: orNull(Type.String({ description: 'The person who started it through the API' })),
     isHalted: Type.Boolean({ description: 'Whether a halt refuses everything that would open, continue or deliver it' }),
     resume: orNull(

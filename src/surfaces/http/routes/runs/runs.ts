@@ -15,7 +15,7 @@ import { Type } from '../../../../core/protocol/index.ts';
 import type { RunSummary } from '../../../shared/schema.ts';
 import { formatHalt, summarise } from '../../../shared/summary.ts';
 import { activeUsageLimits, usageLimitText } from '../../../shared/usage-limits.ts';
-import { continueCommands, concernsUser } from '../../../shared/summary-text.ts';
+import { concernsUser, continueSteps, type RunStep } from '../../../shared/summary-text.ts';
 import { Page, PAGE, paginate } from '../../pagination.ts';
 import { type Route, route } from '../../route.ts';
 import { BOARD_ROUTES, countColumns, displayedState, taskColumns } from './board.ts';
@@ -221,9 +221,9 @@ function toRunResponse(
     ...Object.values(view.run.used ?? {}),
     ...view.tasks.flatMap(withRunningLanes).flatMap((task) => runningUsage(view, task) ?? []),
   ];
-  const next = nextCommands(summary, places);
+  const steps = nextSteps(summary, places);
   // A fleet continues its own runs, and of the limits that can stop a run for good, a client can raise only that of the cost.
-  const mayResume = runId === undefined && next.some((command) => /^skein resume \d(?!.*--limit)/.test(command));
+  const mayResume = runId === undefined && steps.some(({ action }) => action === 'resume-run');
   return {
     run,
     phase,
@@ -252,7 +252,8 @@ function toRunResponse(
       ...activeUsageLimits(view.run, Date.now()).map(usageLimitText),
       ...summary.alerts.filter((alert) => alert.state === 'firing' && concernsUser(alert)).map(({ detail }) => detail),
     ],
-    next,
+    next: steps.map(({ command }) => command),
+    steps,
     startedBy: view.run.spec.startedBy ?? null,
     isHalted: isRunHalted,
     resume: mayResume ? describeResume(view, summary, places, isRunHalted) : null,
@@ -302,13 +303,17 @@ function runNotes({ skipped = [], probes, baseline }: RunSummary): string[] {
   ];
 }
 
-/** The commands that the user should run next. */
-function nextCommands(summary: RunSummary, places: RunPlaces): string[] {
+/** What the user should do next. */
+function nextSteps(summary: RunSummary, places: RunPlaces): RunStep[] {
   const { run, phase } = summary;
-  if (phase === 'stopped' || phase === 'interrupted') return continueCommands(summary);
+  if (phase === 'stopped' || phase === 'interrupted') return continueSteps(summary);
   const tasks = summary.tasks.filter(({ dismissed }) => !dismissed);
   const states = new Set(tasks.map(({ state }) => state));
-  if (phase !== 'finished') return states.has('held') ? [`skein review ${run}`] : [];
-  const mayLand = tasks.some(({ id }) => places.placeOf(id)?.kind === 'run-branch');
-  return [...(states.has('open') ? [`skein resume ${run}`] : []), ...(mayLand ? [`skein land ${run}`] : [])];
+  if (phase !== 'finished') return states.has('held') ? [{ action: 'review', command: `skein review ${run}` }] : [];
+
+  const steps: RunStep[] = [];
+  if (states.has('open')) steps.push({ action: 'resume-run', command: `skein resume ${run}` });
+  if (tasks.some(({ id }) => places.placeOf(id)?.kind === 'run-branch'))
+    steps.push({ action: 'land', command: `skein land ${run}` });
+  return steps;
 }

@@ -34,29 +34,29 @@ const CARD_POLL_MS = 10_000;
 const SETTLED = new Set(['landed', 'held', 'needs-input', 'failed', 'cancelled']);
 
 /**
- * Shows how the run ended and what continues it. Each command in `next` that the console can carry out becomes a link or a
+ * Shows how the run ended and what continues it. Each step that the console can carry out becomes a link or a
  * button. Nothing is shown while the run works and holds no change.
  */
 export function NextStep(data: Run): View | null {
-  const { run, phase, endedAt, states, next, resume } = data;
+  const { run, phase, endedAt, states, resume } = data;
   const held = states['held'] ?? 0;
   const hasEnded = endedAt !== null || phase === 'interrupted';
   if (!hasEnded && held === 0) return null;
   const tasksIn = (state: string): string => link(path`/runs/${run}`, { tab: 'list', state });
-  const step = (command: string): Content => {
+  const renderStep = ({ action, command }: Run['steps'][number]): Content => {
     if (IS_REPORT) return <code>{command}</code>;
-    if (command.startsWith('skein review')) {
+    if (action === 'review') {
       return <a href={tasksIn('held')}>Review {held === 1 ? 'the held change' : `${formatInteger(held)} held changes`}</a>;
     }
-    if (command.startsWith('skein reply')) return <a href={tasksIn('needs-input')}>Answer the agents' questions</a>;
-    if (command.startsWith('skein resume halt/')) return <a href={link('/inbox')}>Lift the halt in the inbox</a>;
-    if (command.startsWith('skein land')) return 'Land the run on your branch';
-    return command.startsWith('skein resume') && resume !== null ? null : <code>{command}</code>;
+    if (action === 'reply') return <a href={tasksIn('needs-input')}>Answer the agents' questions</a>;
+    if (action === 'lift-halt') return <a href={link('/inbox')}>Lift the halt in the inbox</a>;
+    if (action === 'land') return 'Land the run on your branch';
+    return action === 'resume-run' && resume !== null ? null : <code>{command}</code>;
   };
-  const steps = next
-    .filter((command, i) => !command.startsWith('skein reply') || next[i - 1]?.startsWith('skein reply') !== true)
-    .map(step)
-    .filter((one) => one !== null);
+  const steps = data.steps
+    .filter(({ action }, i) => action !== 'reply' || data.steps[i - 1]?.action !== 'reply')
+    .map(renderStep)
+    .filter((step) => step !== null);
   // `status` is the sentence that the CLI prints, which names the same commands.
   const sentence = runStatusText(data).replaceAll(/: skein (?:review|reply) [^;]*/g, '');
   const withoutResume = sentence.replace(/[;,] (?:continue with|(?:then )?run) skein resume \d.*$/s, '');
@@ -98,8 +98,9 @@ export function CutShortRun({ run }: { readonly run: string }): View | null {
 }
 
 /** Whether the run has stopped with work that a resume would continue. */
-function isCutShort({ phase, next }: Run): boolean {
-  return (phase === 'stopped' || phase === 'interrupted') && next.some((command) => command.startsWith('skein resume'));
+function isCutShort({ phase, steps }: Run): boolean {
+  const isStopped = phase === 'stopped' || phase === 'interrupted';
+  return isStopped && steps.some(({ action }) => action !== 'reply' && action !== 'review');
 }
 
 export function RetryTask({ run, task }: TaskProps): View | null {
