@@ -179,7 +179,7 @@ it.for([
 const [retry, admit] = [Recovery.prototype.retry, AgentCircuit.prototype.admit];
 
 function retryFromStart(name, message, resultId, _, ...rest) {
-  return retry.call(this, name, message, resultId, '', ...rest);
+  return retry.call(this, name, message, resultId, { from: '' }, ...rest);
 }
 
 function admitAsRetry(_, now) {

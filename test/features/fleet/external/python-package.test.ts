@@ -128,7 +128,7 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
         expect(await app.approvals()).toMatchObject([{ data: { tool: 'refund', input: { cents: 5 } } }]),
       );
       await app.reject((await app.approvals())[0].id, { comment: 'too late' });
-      expect(await app.result(id)).toEqual([{ paid: true }, null, false, expect.stringContaining('too late')]);
+      expect(await app.result(id)).toEqual([{ paid: true }, null, false, 'rejected by a reviewer']);
       expect((await app.find({ attributes: { role: 'child' } })).messages).toMatchObject([{ id: status.child }]);
     });
   });
