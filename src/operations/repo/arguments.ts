@@ -184,7 +184,6 @@ const landOptions = is.shape<LandOptions>({
   dryRun: is.boolean,
   plan: text,
   plansResolution: is.boolean,
-  withNeeds: is.boolean,
   by: text,
 });
 const since = is.oneOf('against');
