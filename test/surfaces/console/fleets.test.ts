@@ -68,7 +68,7 @@ describe.skipIf(noChromium)('with Chromium, the fleet views', { timeout: 120_000
     await ui.checkScreen('fleets-send');
     await send(JSON.stringify({ customer: 'c', text: 'wait'.padEnd(9000, '.') }), 'first');
     await ui.see('Waits for the signal "go", without a deadline', '.message-waits');
-    await ui.page.getByRole('button', { name: /^Load [\d,]+ bytes$/ }).click();
+    await ui.page.getByRole('button', { name: /^Load [\d.]+ kB$/ }).click();
     await ui.see('"wait....', '.side');
     await ui.press('Signal…');
     await ui.press('Signal');

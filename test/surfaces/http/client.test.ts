@@ -91,14 +91,14 @@ test('a stream has the exact text, wherever its connections break', async () => 
   }
 });
 
-test('a handler learns why its tool call was rejected', async () => {
+test("a handler learns that its tool call was rejected, but not the reviewer's comment", async () => {
   const client = connect();
   const result = client.call('chat', { mode: 'tool' });
   await expect.poll(() => client.approvals()).toHaveLength(1);
   const [{ id, reason }] = await client.approvals();
   expect(reason).toContain('money');
   await client.reject(id, { comment: 'too much' });
-  expect(JSON.stringify(await result)).toContain('too much');
+  expect(await result).toContainEqual({ allowed: false, reason: 'rejected by a reviewer' });
 });
 
 test('throws a specific error for invalid data or options, a wrong token, a malformed response and an unavailable server', async () => {

@@ -60,8 +60,8 @@ test("invalid requests get specific errors, and a handler's failure is returned 
     [await api.get(at('7'.repeat(201), 'result')), 400, '/id'],
     [await api.get(at('7', 'result')), 404, 'no result'],
     [await api.get(at(unknown, 'result?wait=300')), 404, 'no result'],
-    [await api.post(at(unknown, 'cancel')), 409, 'no open message'],
-    [await api.post(at(unknown, 'signals/colour')), 409, 'no open message'],
+    [await api.post(at(unknown, 'cancel')), 409, 'no such open message'],
+    [await api.post(at(unknown, 'signals/colour')), 409, 'no such open message'],
   ] as const) {
     expect(answer.body).toMatchObject({ status, detail: expect.stringContaining(text) });
   }

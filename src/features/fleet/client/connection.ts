@@ -68,7 +68,7 @@ export async function findFleet(home: string, name: string | undefined, waitMs: 
     if (Date.now() >= until) {
       throw new SkeinError(
         'not-running',
-        `${name === undefined ? 'no fleet is' : `the fleet ${name} is not`} running in ${home}`,
+        name === undefined ? `no fleet is running in ${home}` : `the fleet ${name} is not running in ${home}`,
         {
           retryable: true,
         },
