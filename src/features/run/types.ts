@@ -635,6 +635,8 @@ export interface LandOptions extends ResolveOptions {
   readonly hooks?: boolean;
   /** Replaces the message of each commit, above Skein's trailers. It may have the placeholders of `commit-message`, such as `{title}`. */
   readonly message?: string;
+  /** True also lands the tasks that the named ones need. Default: false. */
+  readonly withNeeds?: boolean;
   /** True only reports what would land: no check runs and the branch does not move. */
   readonly dryRun?: boolean;
   /** The `plan` that a dry run reported. Landing fails if the branch or the run's commits have changed since. */

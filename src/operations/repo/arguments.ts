@@ -184,6 +184,7 @@ const landOptions = is.shape<LandOptions>({
   dryRun: is.boolean,
   plan: text,
   plansResolution: is.boolean,
+  withNeeds: is.boolean,
   by: text,
 });
 const since = is.oneOf('against');

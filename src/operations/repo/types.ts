@@ -154,7 +154,7 @@ export interface Runs {
   merge(run: string, commit: string, options?: MergeOptions): Promise<Outcome<Merged>>;
   /** Creates or updates a checkout of a task's work for a person to edit. `reply` submits the edits. */
   open(run: string, task: string): Promise<Outcome<TaskCheckout>>;
-  /** Lands the run, or only some of its tasks and those that they need, on the branch that is checked out. */
+  /** Lands the run, or only some of its tasks, on the branch that is checked out. */
   land(run: string, tasks: readonly string[], options?: LandOptions): Promise<Outcome<LandReport>>;
   /**
    * Pushes the run's branch and opens or updates its pull request, keeping what people added to the pull request. If `text` is

@@ -80,7 +80,6 @@ describe('the CLI and the HTTP API', TIMEOUT, () => {
     const commitsOf = (ids) => [...new Set(ids)].flatMap((id) => (id === having('corrected') ? [id, `${id}.2`] : id));
     const compare = async (...named) => {
       const cli = await typed('land', ...named, '--dry-run');
-      expect(await typed('land', '1', ...named, '--dry-run')).toEqual(cli);
       const { status, body } = await api.get(`/runs/1/landing${named.map((id) => `?task=${id}`).join('')}`);
       if (cli.code !== 0) {
         expect({ status, what: body.detail, details: body.details }).toEqual({

@@ -67,7 +67,7 @@ export function landRun(
     }
     const selection = await selectTasks(site.repository, view, {
       named: tasks,
-      withNeeds: true,
+      withNeeds: options.withNeeds,
       destination: 'HEAD',
     });
     if (selection.isRefused) {

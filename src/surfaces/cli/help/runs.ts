@@ -489,7 +489,7 @@ export const REVIEW: Commands = {
     argumentsMax: 1000,
     summary: 'Bring ready changes into your current branch',
     description: [
-      `Checks the run's ready changes again on top of your current branch, then moves that branch. If a task conflicts, its agent resolves that first, within the run's limits. ${NEWEST} To take only some tasks of a run and those that they need, name them. A task that you have dismissed or sent back is left out, and so are the tasks that need it.`,
+      `Checks the run's ready changes again on top of your current branch, then moves that branch. If a task conflicts, its agent resolves that first, within the run's limits. ${NEWEST} To take only some tasks of a run, name them. A task that you have dismissed or sent back is left out, and so are the tasks that need it.`,
     ],
     flags: {
       message: {
@@ -497,6 +497,10 @@ export const REVIEW: Commands = {
         short: 'm',
         value: 'TEXT',
         help: 'Message of each commit, which may contain `{title}` and the other placeholders of `commit-message`',
+      },
+      'with-needs': {
+        type: 'boolean',
+        help: 'Also land the tasks that the named ones need, which is the default unless you name the run',
       },
       'no-verify': { type: 'boolean', help: "Skip the repository's commit hooks" },
       'no-resolve': { type: 'boolean', help: 'Start no agent to resolve a conflict' },

@@ -17,7 +17,7 @@ import { clean, table, wrap } from '../../../shared/terminal.ts';
 
 export async function landCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const runs = unwrap(await surface.openRuns(surface.cwd));
-  const { run, ids } = await tasksToDeliver(runs, flags, surface);
+  const { run, ids, isRunNamed } = await tasksToDeliver(runs, flags, surface);
   const dryRun = flags.on('dry-run');
   const expectedPlan = flags.text('plan');
   const message = flags.text('message');
@@ -28,6 +28,7 @@ export async function landCommand(flags: Parsed, surface: Surface): Promise<Repl
   const others = elsewhere.map(({ task }) => task);
   const landed = await runs.land(run, ids, {
     ...(await conflictResolutionOptions(flags, surface, runs.repository)),
+    withNeeds: flags.on('with-needs') || !isRunNamed,
     hooks: !flags.on('no-verify'),
     ...(message === null ? {} : { message }),
     ...(dryRun ? { dryRun } : {}),

@@ -202,7 +202,7 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
     async handle({ context, params: { run }, query }) {
       const { task: only } = query;
       const { fleet: runs } = await (only === undefined ? findRun(context, run) : findTask(context, { run, task: only }));
-      const options = { dryRun: true, plansResolution: query.resolve === true };
+      const options = { dryRun: true, withNeeds: true, plansResolution: query.resolve === true };
       const {
         branch,
         how,
@@ -247,7 +247,7 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
     async handle({ context, person, params: { run }, body }) {
       const { plan, task } = body;
       await (task === undefined ? findRun(context, run) : findTask(context, { run, task }));
-      const args = ['land', `--plan=${plan}`, '--', run, ...(task === undefined ? [] : [task])];
+      const args = ['land', `--plan=${plan}`, '--with-needs', '--', run, ...(task === undefined ? [] : [task])];
       const landed = await TASKS.change(context, () => context.command<Static<typeof Landed>>(person, args));
       // The checked-out branch has moved, so the cached state of what has reached it is stale.
       (await deliveryReader(context)).refresh();
