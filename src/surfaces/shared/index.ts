@@ -126,6 +126,8 @@ export { readRun, type RunStatus } from './reading.ts';
 export {
   costText,
   continueCommands,
+  continueSteps,
+  type RunStep,
   landedStatusText,
   tipVerdicts,
   unfinishedText,
