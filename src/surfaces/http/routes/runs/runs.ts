@@ -313,7 +313,7 @@ function nextSteps(summary: RunSummary, places: RunPlaces): RunStep[] {
 
   const steps: RunStep[] = [];
   if (states.has('open')) steps.push({ action: 'resume-run', command: `skein resume ${run}` });
-  if (tasks.some(({ id }) => places.placeOf(id)?.kind === 'run-branch'))
-    steps.push({ action: 'land', command: `skein land ${run}` });
+  const mayLand = tasks.some(({ id }) => places.placeOf(id)?.kind === 'run-branch');
+  if (mayLand) steps.push({ action: 'land', command: `skein land ${run}` });
   return steps;
 }
