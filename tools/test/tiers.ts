@@ -87,7 +87,7 @@ export const SLOW: readonly string[] = [
   'test/features/forges/{github,github-base,github-tokens,gitlab,gitlab-watch,linear}.test.ts',
   'test/features/models/run.test.ts',
   'test/features/run/model-agent/servers.test.ts',
-  'test/features/run/{catalogue,change-check,check-cost,claims,commit-messages,conflicts,conversations,cost-pool,daily-shares,directory,draft,elsewhere,estimated-cost,interrupted-run,land-hooks,land-subsets,landing-plan,limits-and-rejections,machines,merges,pull-request-rewrites,pull-requests,remembered-limits,removed-settings,reputation,required-sandbox,review,screening,second-run,taken-change,usage-limits,verdict}.test.ts',
+  'test/features/run/{catalogue,change-check,check-cost,claims,commit-messages,conflicts,conversations,cost-pool,daily-shares,directory,draft,elsewhere,estimated-cost,interrupted-run,land-hooks,land-subsets,landing-plan,limits-and-rejections,machines,merges,one-pass,pull-request-rewrites,pull-requests,remembered-limits,removed-settings,reputation,required-sandbox,review,screening,second-run,taken-change,usage-limits,verdict}.test.ts',
   'src/features/run/plan/remaining-tasks.test.ts',
   'test/features/run/checks/{activities,changes,cli-projects,dependencies,guides,known-failures,ordinary-repositories,postinstall,private-copies,strength,unconfigured,untested}.test.ts',
   'test/features/run/evidence/{candidates,objections,reproduction,requirements,revisions}.test.ts',

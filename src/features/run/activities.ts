@@ -42,6 +42,7 @@ import { resolutionTake } from './delivery/conflicts/resolution-take.ts';
 import { mergingBaseline } from './delivery/conflicts/start-merge.ts';
 import { withContent } from './delivery/commit-content.ts';
 import { regenerating } from './delivery/regenerated-compose.ts';
+import { deferringBaseline } from './checks/io/index.ts';
 import { runChecks } from './checks/run-checks.ts';
 import { assessActivity } from './verdict/assess-change.ts';
 import { findingOmittedTests, withReproduction } from './verdict/reproduction/land-reproduction.ts';
@@ -138,7 +139,10 @@ export function createWorkActivities(
 
   const table: WorkTable = {
     'work.baseline': (payload, io) =>
-      mergingBaseline(places, regeneration.baseline)(payload, confine('baseline', payload.repository, io)),
+      deferringBaseline(checks, mergingBaseline(places, regeneration.baseline))(
+        payload,
+        confine('baseline', payload.repository, io),
+      ),
     'work.workspace': (payload, io) => workspace(payload, confine(payload.task, payload.repository, io)),
     'work.agent': withAgentServices((payload, io) => {
       pure.start(); // warm up the thread that will screen the agent's diff

@@ -38,6 +38,7 @@ import type { AgentMemory, LiveProcess, LiveRun, RunNews, RunView } from './type
 import { goalServiceExec } from './goals/engine/goal-programs.ts';
 import type { WorkTableOptions } from './activity-options.ts';
 import { createPureThread, type WorkTable, createWorkActivities } from './activities.ts';
+import { checkSlots } from './delivery/core/batches.ts';
 import { unfinishedSince } from './core/resume-stages.ts';
 import { StagedAgents, watchRun } from '../../platform/halt/halt-watch.ts';
 import { openHome } from '../../platform/halt/halts.ts';
@@ -243,8 +244,12 @@ async function openRunHost(context: RunContext): Promise<RunParts> {
     run,
     table: createActivityTable(context, admission, () => host, { pure, services: services.get, say: emitNews, memory, secrets }),
     atOnce: {
-      'work.check': limits.checksMax,
-      'work.assess': limits.checksMax,
+      get 'work.check'() {
+        return checkSlots(limits, host.view()?.run.baseline ?? null);
+      },
+      get 'work.assess'() {
+        return checkSlots(limits, host.view()?.run.baseline ?? null);
+      },
       'work.agent': limits.agentsMax + (limits.agentsElsewhere ?? 0),
     },
     halts,

@@ -291,7 +291,7 @@ export interface RunRequest {
   readonly scopes?: readonly string[];
   /** Maximum number of concurrent agents. Default: as many as the cores and memory allow. */
   readonly agentsMax: number | null;
-  /** Maximum number of concurrent checks. Default: half the cores. */
+  /** Maximum number of concurrent checks. Default: half the cores, and three times that if they mostly wait. */
   readonly checksMax: number | null;
   /** Failed attempts after which a task is given up. Default: 3. */
   readonly attemptsMax: number | null;

@@ -367,6 +367,7 @@ function changedLimits(before: work.Limits, changed: ResumeLimits): work.Limits 
     // Concurrent runs share the default `agentsMax`. An explicit value ends that sharing.
     ...(changed.agentsMax === null && before.agentsShared === true ? { agentsShared: true } : {}),
     checksMax: before.checksMax,
+    ...(before.checksAdapt === true ? { checksAdapt: true } : {}),
     attemptsMax: changed.attemptsMax ?? before.attemptsMax,
     wallTime: changed.wallTimeMs ?? before.wallTime,
     costMax,

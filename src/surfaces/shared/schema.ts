@@ -408,6 +408,10 @@ export const RunSummary = Type.Object(
     startedAt: Time,
     endedAt: orNull(Time),
     durationMs: Count,
+    time: described(
+      'Where the time of its sessions went. A moment counts for agents if one was working, else for checks if one was running, and else for Skein.',
+      Type.Optional(Type.Object({ agentsMs: Count, checksMs: Count, skeinMs: Count }, closed)),
+    ),
     sittings: described('Number of sessions: one for `skein run`, and one for each resume.', Count),
     sandbox: Sandbox,
     limits: LimitsInForce,

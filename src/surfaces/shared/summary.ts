@@ -75,6 +75,7 @@ export function summarise(view: RunView, context: SummaryContext): RunSummary {
     startedAt: iso(run.startedAt),
     endedAt: run.endedAt === null ? null : iso(run.endedAt),
     durationMs: Math.max(0, (run.endedAt ?? context.now) - run.startedAt),
+    ...(run.time && { time: { agentsMs: run.time.agentsMs, checksMs: run.time.checksMs, skeinMs: run.time.skeinMs } }),
     sittings: run.sittings,
     sandbox: spec.sandbox,
     limits: limitsDocument(spec.limits),
@@ -292,7 +293,9 @@ function timeLimitText(run: work.RunRecord): string {
   const { limits, run: id } = run.spec;
   const minutes = run.baseline === null ? 'none' : Math.max(1, Math.ceil((2 * limits.wallTime) / 60_000));
   const during =
-    run.baseline === null ? ' while the baseline checks were running on the starting commit, so no agent was started' : '';
+    run.baseline === null && run.remeasure === undefined
+      ? ' while the baseline checks were running on the starting commit, so no agent was started'
+      : '';
   return `stopped by the time limit of ${formatDuration(limits.wallTime)}${during}; continue with skein resume ${id} --max-minutes ${minutes} --yes`;
 }
 
@@ -383,8 +386,8 @@ export function commandLine(argv: readonly string[]): string {
 }
 
 function limitsDocument(limits: work.Limits): RunSummary['limits'] {
-  // Report only the limits that the user set. `agentsShared` and `agentsElsewhere` are internal to scheduling.
-  const { wallTime, day, agentsShared: _, agentsElsewhere: __, ...rest } = limits;
+  // Report only the limits that the user set. The others are internal to scheduling.
+  const { wallTime, day, agentsShared: _, agentsElsewhere: __, checksAdapt: ___, ...rest } = limits;
   return { ...rest, ...(day === undefined ? {} : { costDayMax: day.max }), wallTimeMs: wallTime };
 }
 

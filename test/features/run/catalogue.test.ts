@@ -297,8 +297,8 @@ describe.concurrent('unreliable checks', () => {
           check('watch', 'sh watch.sh', 500),
           check('absent', 'no-such-linter .'),
           check('red', 'sh fail.sh'),
-          // Every second time, also when two run at once: only one of them can make the directory.
-          check('unstable', `mkdir ${toggle} 2>/dev/null && exit 0; rmdir ${toggle}; exit 1`),
+          // Fails the first time, and then every second time.
+          check('unstable', `mkdir ${toggle} 2>/dev/null && exit 1; rmdir ${toggle}`),
         ],
       },
     );
@@ -312,7 +312,7 @@ describe.concurrent('unreliable checks', () => {
     );
     expect(verdicts.absent).toMatch(/^unavailable no-such-linter: not found/);
     expect(verdicts.red).toMatch(/^red /);
-    expect(view.run.baseline).toMatchObject({ serial: true, unstable: ['unstable'] });
+    expect(view.run.baseline).toMatchObject({ unstable: ['unstable'] });
     expect(view.run.baseline!.notes.join('\n')).toMatch(/disagree/);
     expect(landedOn(top, 'skein/1')).toEqual(['honest']);
     expect(rulesOf(view, 'saboteur')).toContain('green-turned-red');

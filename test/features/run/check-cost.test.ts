@@ -129,7 +129,7 @@ describe('check executions', { timeout: 300_000 }, () => {
       results.map(({ code }) => code),
       results[1]!.stdout,
     ).toEqual([0, 0]);
-    expect(readFileSync(log, 'utf8')).toMatch(/^(?:ran\n){4,}$/);
+    expect(readFileSync(log, 'utf8')).toMatch(/^(?:ran\n){3,}$/);
   });
 });
 
@@ -211,7 +211,7 @@ then echo 'add.mjs(1,1): error TS7006: wrong type'; exit 2; fi`,
     });
     at.commit();
     const inRun = await starts("skein run tasks.md --agent 'sh:sh agent.sh' --no-sandbox --pass-env LOG");
-    expect(['tsc@base', 'tsc', 'next', 'other', 'add'].map(inRun)).toEqual([2, 2, 2, 2, 4]);
+    expect(['tsc@base', 'tsc', 'next', 'other', 'add'].map(inRun)).toEqual([1, 2, 2, 2, 4]);
     at.write({ 'c.md': 'c\n' });
     at.commit();
     const inLanding = await starts('skein land');

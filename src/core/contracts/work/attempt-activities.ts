@@ -325,7 +325,7 @@ export interface TakeResult {
 
 /**
  * `work.vet` (idempotent) evaluates a change quickly before it queues for the full checks. It runs the task's judge, and the
- * tests that import the changed files. It returns at once if there is no judge and no such tests can be identified.
+ * tests that import the changed files. It returns at once if there is no judge.
  */
 export interface VetPayload {
   readonly run: string;

@@ -25,8 +25,8 @@ import type { CheckSpec, Regenerate, RunSpec } from './specs.ts';
 import type { ReviewReason, VerdictSummary, Violation } from './verdicts.ts';
 
 /**
- * `work.baseline` (idempotent) runs the checks twice on fresh clones of the base tree. The result's `unstable` lists the tests
- * and checks whose results differed between the two runs.
+ * `work.baseline` (idempotent) runs the checks on a fresh clone of the base tree, and repeats their failures. The result's
+ * `unstable` lists the tests and checks whose results then differed.
  */
 export interface BaselinePayload {
   readonly run: string;
@@ -38,6 +38,8 @@ export interface BaselinePayload {
   /** The rest of the run's time limit, in ms. */
   readonly budget: number;
   readonly sandbox: RunSpec['sandbox'];
+  /** If set, the activity may return `isDeferred`. */
+  readonly mayDefer?: true;
   /** The command that regenerates derived files. It is tried on this tree, and reported as unusable if it fails. */
   readonly regenerate?: Regenerate;
   /**
@@ -53,8 +55,12 @@ export interface BaselineResult {
   readonly verdicts: readonly VerdictSummary[];
   readonly blob: BlobRef;
   readonly unstable: readonly string[];
-  /** True if the checks must run one at a time, for example because they share a port or a database. */
+  /** True if the checks must run one at a time from the start. Otherwise they do so once they have collided. */
   readonly serial: boolean;
+  /** Set if the checks use little CPU time for their duration. */
+  readonly mostlyWaits?: true;
+  /** Set if nothing ran, because an earlier baseline has shown that the checks work. They can then run beside the first agents. */
+  readonly isDeferred?: true;
   readonly notes: readonly string[];
   /** For each check that failed or timed out, up to 20 lines to show first: failing tests, findings, or the end of its output. */
   readonly red?: readonly { readonly check: string; readonly lines: readonly string[] }[];

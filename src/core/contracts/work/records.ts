@@ -80,6 +80,14 @@ export interface UsageLimit {
   readonly message: string;
 }
 
+/** Where the time of a run's sessions went. `current` is the interval that has not been added yet. */
+export interface TimeSpent {
+  readonly agentsMs: number;
+  readonly checksMs: number;
+  readonly skeinMs: number;
+  readonly current?: { readonly on: 'agentsMs' | 'checksMs' | 'skeinMs'; readonly since: number };
+}
+
 export interface RunRecord {
   /** The run's specification, without its tasks, which have records of their own. */
   readonly spec: Omit<RunSpec, 'tasks'>;
@@ -111,6 +119,7 @@ export interface RunRecord {
   /** End of the current session's time limit. */
   readonly deadline: number;
   readonly endedAt: number | null;
+  readonly time?: TimeSpent;
   readonly spent: number;
   /** The number of attempts with neither a reported cost nor a declared price. */
   readonly unknownCosts: number;
@@ -126,8 +135,8 @@ export interface RunRecord {
   /** The tree of the tip, once it has moved. */
   readonly tipTree?: string;
   /**
-   * Set if the checks must run again on the tip before anything lands, because the branch was moved outside Skein or a check was
-   * unusable.
+   * Set if the checks must run again on the tip before anything lands, because the branch was moved outside Skein, a check was
+   * unusable, or the baseline was deferred.
    */
   readonly remeasure?: { readonly state: 'due' | 'running' | 'done'; readonly fence: number; readonly tip?: string };
   /** The scopes of the halts that currently pause part of the run. */

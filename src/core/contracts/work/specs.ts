@@ -302,6 +302,8 @@ export const Limits = Type.Object(
     /** Additional agents on other machines, in this session. */
     agentsElsewhere: Type.Optional(Type.Integer({ minimum: 0, maximum: 10_240 })),
     checksMax: Type.Integer({ minimum: 1, maximum: 1024 }),
+    /** True if `checksMax` is the default, which is raised for checks that mostly wait. */
+    checksAdapt: Type.Optional(Type.Boolean()),
     /** How many attempts at a task may fail before it is abandoned. */
     attemptsMax: Type.Integer({ minimum: 1, maximum: 100 }),
     /** The time limit of one session in ms, or `NO_TIME_LIMIT_MS`. */

@@ -399,7 +399,10 @@ export const SkeinFile = Type.Object(
             'Maximum number of concurrent agents. Default: as many as cores and memory allow; 4 tickets in `skein watch`.',
             Concurrency,
           ),
-          checks: option('Maximum number of changes checked concurrently. Default: half the cores.', Concurrency),
+          checks: option(
+            'Maximum number of changes checked concurrently. Default: half the cores, and three times that if the checks mostly wait.',
+            Concurrency,
+          ),
           attempts: option(
             'Failed attempts after which a task is left open. Default: 3.',
             Type.Integer({ minimum: 1, maximum: 100 }),

@@ -199,3 +199,4 @@ export { hasLabelledMarkers, leavesMarkers } from '../delivery/core/markers.ts';
 export type { checksForAgent } from './payloads.ts';
 export type { objectionReasons, readReview, requirementsLeft, reviewerEvidence } from '../verdict/core/objections.ts';
 export type { quoteFailingLines } from '../verdict/core/failing-lines.ts';
+export { checkSlots } from '../delivery/core/batches.ts';

@@ -41,6 +41,11 @@ export function isRemeasuring({ remeasure }: work.RunRecord): boolean {
   return remeasure !== undefined && remeasure.state !== 'done';
 }
 
+/** Whether nothing may start until the baseline is known. */
+export function awaitsBaseline({ baseline, remeasure }: work.RunRecord): boolean {
+  return baseline === null && remeasure === undefined;
+}
+
 export type Contender = work.AttemptRecord & Required<Pick<work.AttemptRecord, 'assessment'>>;
 
 /** Whether an assessed change may still be chosen: it passed the checks, and is a candidate or was sent back for more evidence. */

@@ -178,6 +178,99 @@ class Run {
   }
 }
 
+describe('a deferred baseline', () => {
+  const DEFERRED = { isDeferred: true };
+
+  it('runs beside the agents, whose changes wait for it, also across a restart and a drain', () => {
+    const run = new Run({}, DEFERRED);
+    expect([...run.flights.keys()]).toEqual(['remeasure', 'workspace/a']);
+    run.begin();
+    run.done('agent/a', ran());
+    run.restart();
+    run.send(work.DrainIntent, {});
+    expect([...run.flights.keys()]).toEqual(['remeasure']);
+
+    run.done('remeasure', baseline('real'));
+    run.take();
+    run.done('vet/a', { closed: [], more: 0, violations: [], failure: '' });
+    run.compose();
+    expect(run.payload('check/a')['baseline']).toEqual(blob('real'));
+  });
+
+  it('starts again after a kill, and keeps the finished work', () => {
+    const run = new Run({}, DEFERRED);
+    run.begin();
+    run.done('agent/a', ran());
+    run.send(work.KillIntent, {});
+    expect(run.cancelled).toEqual(['remeasure']);
+    run.end('remeasure', { status: 'cancelled', detail: '' });
+    expect(run.run.phase).toBe('stopped');
+
+    run.resume();
+    expect([...run.flights.keys()]).toEqual(['remeasure']);
+    run.done('remeasure', baseline('real'));
+    expect([...run.flights.keys()]).toEqual(['take/a']);
+  });
+
+  it('starts no further agent if a check turns out to be unusable', () => {
+    const run = new Run({ tasks: [task('a'), task('b')], limits: { ...LIMITS, agentsMax: 1 } }, DEFERRED);
+    run.done('remeasure', { ...baseline('real'), unusable: [{ check: 'test', cause: '', remedy: '' }] });
+    run.work();
+    expect(run.task('b')).toMatchObject({ state: 'waiting', attempts: [] });
+  });
+});
+
+describe('waiting for the checks', () => {
+  const ONE_SLOT = { ...LIMITS, agentsMax: 4, checksMax: 1 };
+
+  it('a resolved conflict goes before the changes whose check has not begun, also after a restart', () => {
+    const run = new Run({ tasks: ['a', 'b', 'c'].map((id) => task(id)), agents: [agent('one', { argv: [] })], limits: ONE_SLOT });
+    const changing = (path: string) => ({ files: [{ path }] });
+    run.work('a', changing('a'));
+    run.done('compose/a', { ok: false, conflicts: ['a'] });
+    for (const id of ['b', 'c']) {
+      run.work(id, changing(id));
+      run.compose(id);
+    }
+    run.work('a', changing('a'));
+    run.restart();
+    run.compose('a');
+    run.check('b');
+    expect([...run.flights.keys()].filter((key) => key.startsWith('check/'))).toEqual(['check/a']);
+  });
+
+  it.each([
+    [1, 'that are busy', { checksAdapt: true }, {}],
+    [3, 'that mostly wait', { checksAdapt: true }, { mostlyWaits: true }],
+    [1, 'whose limit the user set', {}, { mostlyWaits: true }],
+  ])('%i of the checks %s run at once', (count, _, limits, measured) => {
+    const ids = ['a', 'b', 'c', 'd'];
+    const run = new Run({ tasks: ids.map((id) => task(id)), limits: { ...ONE_SLOT, ...limits } }, measured);
+    for (const id of ids) {
+      run.work(id);
+      run.compose(id);
+    }
+    expect([...run.flights.keys()].filter((key) => key.startsWith('check/'))).toHaveLength(count);
+  });
+
+  it('is recorded apart from the time of agents and of Skein, without the time that no host ran', () => {
+    const run = new Run();
+    run.pass(3);
+    run.begin();
+    run.pass(500);
+    run.done('agent/a', ran());
+    run.take();
+    run.done('vet/a', { closed: [], more: 0, violations: [], failure: '' });
+    run.compose();
+    run.now += 10_000;
+    run.restart();
+    run.pass(40);
+    run.check();
+    run.land();
+    expect(run.run.time).toEqual({ agentsMs: 500, checksMs: 40, skeinMs: 3 });
+  });
+});
+
 describe('editing the tasks of a live run', () => {
   const STOPPED = { status: 'cancelled', detail: 'cancelled' } as const;
   const cancel = (run: Run, id = 'a') => run.send(work.CancelTaskIntent, { task: id, by: 'ada' });

@@ -25,7 +25,7 @@ import type { Contract, Envelope } from '../../../core/protocol/index.ts';
 import { currentUsageLimit, describeRefusal } from '../agents/core/rate-limits.ts';
 import { runEnding } from './ending.ts';
 import { earlyAttempts } from './lanes.ts';
-import { isActive, isBusy, isRemeasuring } from './records.ts';
+import { awaitsBaseline, isActive, isBusy, isRemeasuring } from './records.ts';
 import type {
   AssessingTask,
   DispatchedTask,
@@ -37,6 +37,7 @@ import type {
   Task,
   VettingTask,
 } from './task-states.ts';
+import { currentActivity, withActivity } from './time-spent.ts';
 import { usageLimitWait } from './usage-limit-wait.ts';
 import { DETAIL_MAX } from './actor/bounds.ts';
 import { parseActivityKey, RunState, type Step } from './actor/run-state.ts';
@@ -113,6 +114,7 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
 
   load(records: Iterable<StoredRecord>, now: Millis, out: Effects): void {
     this.#state.load(records);
+    this.#state.loadedAt = now;
     const { run } = this.#state;
     if (run === null || !isActive(run)) return;
 
@@ -146,6 +148,14 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
         unreachable(input);
     }
     this.#advance();
+    this.#recordTime();
+  }
+
+  #recordTime(): void {
+    const { run, tasks, probes, now, loadedAt } = this.#state;
+    if (run === null || !isActive(run)) return;
+    const activity = currentActivity(run, [...tasks.values()], [...probes.values()]);
+    if (activity !== run.time?.current?.on) this.#state.putRun({ ...run, time: withActivity(run.time, activity, now, loadedAt) });
   }
 
   #onMessage(envelope: Envelope): void {
@@ -249,8 +259,8 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
   /** Starts everything that may start now, and ends the run if nothing is left. Called after every input. */
   #advance(): void {
     const run = this.#state.run;
-    // Even a stop must wait for the outcome of the baseline checks.
-    if (run === null || !isActive(run) || run.baseline === null) return;
+    // Even a stop must wait for the outcome of the baseline checks, unless they were deferred.
+    if (run === null || !isActive(run) || awaitsBaseline(run)) return;
 
     this.#baselines.startIfDue();
     this.#replies.advance();

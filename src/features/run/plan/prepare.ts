@@ -209,6 +209,7 @@ export async function prepare(
     // Concurrent runs on this machine share the default agent limit.
     ...(request.agentsMax === null ? { agentsShared: true } : {}),
     checksMax: request.checksMax ?? concurrency.checksMax,
+    ...(request.checksMax === null ? { checksAdapt: true } : {}),
     attemptsMax: request.attemptsMax ?? ATTEMPTS,
     wallTime: request.wallTimeMs ?? (isOpenEnded ? OPEN_ENDED_TIME_MS : NO_TIME_LIMIT_MS),
     costMax: request.costMax,

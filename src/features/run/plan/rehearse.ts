@@ -334,10 +334,8 @@ class RehearsalScenario implements Scenario {
     return { status: 'done', value };
   }
 
-  /** The baseline checks run twice, as in a real run, and concurrently if there are at least two check slots. */
   *#baseline(random: Random): Steps<work.BaselineResult> {
-    const rounds = this.#checkSlotsFreeAt.length > 1 ? 1 : 2;
-    yield { at: 'checked', wait: CLONE_MS + this.#setupDuration() + rounds * this.#checkDuration(random) };
+    yield { at: 'checked', wait: CLONE_MS + this.#setupDuration() + this.#checkDuration(random) };
     const verdicts = this.#spec.checks.map((check) => passingVerdict(check.name));
     return { status: 'done', value: { verdicts, blob: BLOB, unstable: [], serial: false, notes: [] } };
   }

@@ -9,6 +9,7 @@ import {
   type Checks,
   type CoverageProbe,
   filesOfTests,
+  findOldFlakes,
   isStatic,
   narrowToFiles,
   runChecks,
@@ -147,7 +148,8 @@ export class TrialRuns {
   /** Runs the checks on `tree` and returns the verdicts by check name, or null if its dependencies cannot be installed. */
   async verdicts(tree: string, specs: readonly work.CheckSpec[], trial: Trial): Promise<Map<string, Verdict> | null> {
     const { payload, unstable } = this.accepted;
-    const request = { ...trial, checks: specs, serial: payload.serial, unstable };
+    const search = trial.before && { findOldFlakes: (after: Verdict) => this.#findOldFlakes(after) };
+    const request = { ...trial, ...search, checks: specs, serial: payload.serial, unstable };
     const { results, problem } = await runChecks(this.checks, { ...payload, tree }, request, this.io);
     for (const { verdict } of results) {
       this.flaky.push(...(verdict.flaky ?? []));
@@ -174,6 +176,13 @@ export class TrialRuns {
       before: (check) => before.get(check),
     });
     return verdicts === null ? [NOT_INSTALLED] : [...verdicts.values()].flatMap(failures);
+  }
+
+  async #findOldFlakes(after: Verdict): Promise<string[]> {
+    const baseline = this.accepted.compared.flatMap(({ before }) => before ?? []);
+    const found = await findOldFlakes(this.checks, this.accepted.payload, { baseline, after }, this.io);
+    this.flaky.push(...found);
+    return found;
   }
 }
 

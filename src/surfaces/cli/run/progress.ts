@@ -60,7 +60,7 @@ export function frame(
   const rows = active.map((task) => activeRow(task, now, style, run.spec.evidence?.candidates));
   const shown = rows.slice(0, Math.max(1, rowsMax));
   const lines = [headLine(view, now, style, run.phase === 'draining' ? 'finishing running tasks' : run.phase)];
-  if (run.phase === 'baseline') {
+  if (run.phase === 'baseline' || (run.baseline === null && run.remeasure?.state === 'running')) {
     const names = run.spec.checks.map((check) => check.name).join(', ');
     const text = `  ${symbol(style, 'working')} running the baseline checks: ${clean(names) || 'no checks'}`;
     lines.push(style.paint('dim', clip(style, text, style.width)));

@@ -625,6 +625,12 @@ function failedAtBaseline({ check, status, failed, findings }: Verdict, { baseli
 function footer(summary: RunSummary, style: Style): string[] {
   const label = (text: string): string => style.paint('strong', text.padEnd(8));
   const lines = summary.tasks.length === 0 ? [''] : [`${label('cost')}${costText(summary.cost)}`];
+  if (summary.time !== undefined && summary.tasks.length > 0 && summary.endedAt !== null) {
+    const { agentsMs, checksMs, skeinMs } = summary.time;
+    lines.push(
+      `${label('time')}agents ${formatDuration(agentsMs)}, checks ${formatDuration(checksMs)}, Skein ${formatDuration(skeinMs)}`,
+    );
+  }
   const sandbox = summary.sandbox === 'full' ? style.paint('dim', 'full') : summary.sandbox;
   lines.push(`${label('sandbox')}${sandbox}`);
   for (const note of summary.notes) {

@@ -3,7 +3,7 @@ import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { baselineActivity, checkActivity, Checks } from '../../../../src/features/run/checks/io/index.ts';
+import { baselineActivity, checkActivity, Checks, deferringBaseline } from '../../../../src/features/run/checks/io/index.ts';
 import { direct, type Exec } from '../../../../src/runtime/embedded/index.ts';
 import type { work } from '../../../../src/core/contracts/index.ts';
 import { judge } from './judge.ts';
@@ -50,7 +50,7 @@ describe('the baseline', () => {
     expect(missing).toMatchObject({ status: 'unavailable' });
     expect(missing!.cause).toMatch(/^no-such-tool: not found/);
     expect(result).toMatchObject({ unstable: [], serial: false });
-    expect(repository.checkouts).toBe(2);
+    expect(repository.checkouts).toBe(1);
     expect(await readdir(join(repository.places.workspaces('1'), 'checks'))).toEqual([]);
   });
 
@@ -59,9 +59,26 @@ describe('the baseline', () => {
     const payload = repository.baseline(repository.tree(), [check('node --test')]);
     await createActivities(repository).baseline(payload, repository.io('b'));
     const again = await createActivities(repository).baseline(payload, repository.io('c'));
-    expect(repository.checkouts).toBe(2);
+    expect(repository.checkouts).toBe(1);
     expect(again.verdicts).toMatchObject([{ status: 'green', cached: true, passed: 2 }]);
   });
+
+  it.skipIf(process.platform !== 'linux')(
+    'is deferred only while the latest one has shown that the checks work (needs Linux)',
+    async () => {
+      const repository = await repositoryOf({ 'check.sh': 'true' });
+      const { checks, baseline } = createActivities(repository);
+      const isDeferred = async (script: string, mayDefer?: true) => {
+        await repository.write({ 'check.sh': script });
+        const payload = { ...repository.baseline(repository.tree(), [check('sh check.sh')]), sandbox: 'full', mayDefer };
+        return (await deferringBaseline(() => checks, baseline)(payload, repository.io('b'))).isDeferred === true;
+      };
+      expect(await isDeferred('echo 1', true)).toBe(false);
+      expect(await isDeferred('echo 2', true)).toBe(true);
+      expect(await isDeferred('no-such-tool')).toBe(false);
+      expect(await isDeferred('echo 3', true)).toBe(false);
+    },
+  );
 
   it('treats a corrupt cache file as a miss', async () => {
     const repository = await repositoryOf({ a: 'x' });
@@ -73,7 +90,7 @@ describe('the baseline', () => {
     }
     const again = await createActivities(repository).baseline(payload, repository.io('c'));
     expect(again.verdicts).toMatchObject([{ status: 'green', cached: false }]);
-    expect(repository.checkouts).toBe(4);
+    expect(repository.checkouts).toBe(2);
   });
 
   it('does not cache a check that hangs or cannot run', async () => {
@@ -91,29 +108,21 @@ describe('the baseline', () => {
   it('reuses no failure, not even one that is in the cache already', async () => {
     const repository = await repositoryOf({ a: 'x' });
     const payload = repository.baseline(repository.tree(), [check(`test -e '${join(repository.home, 'calm')}'`)]);
-    const { checks, baseline } = createActivities(repository);
+    const { baseline } = createActivities(repository);
     const red = await baseline(payload, repository.io('b'));
-    expect(await readdir(repository.places.verdicts).catch(() => [])).toEqual([]);
-    await checks.cacheVerdicts(
-      await checks.keys(payload, payload.checks, repository.io('b')),
-      await verdictsOf(repository, red),
-      repository.io('b'),
-    );
     await writeFile(join(repository.home, 'calm'), '');
     const later = await baseline({ ...payload, run: '2' }, repository.io('c'));
     expect([...red.verdicts, ...later.verdicts]).toMatchObject([{ status: 'red' }, { status: 'green', cached: false }]);
   });
 
-  it('reruns a check serially if it fails in both parallel runs', async () => {
+  it('takes a check as passing if it fails only in its first run', async () => {
     const repository = await repositoryOf({ a: 'x' });
-    const turn = `'${join(repository.home, 'turn')}'`;
-    const loaded = check(`for n in 1 2; do mkdir ${turn}$n 2>/dev/null && exit 1; done; true`, { name: 'loaded' });
+    const cold = check(`! mkdir '${join(repository.home, 'warm')}'`, { name: 'cold' });
     const result = await createActivities(repository).baseline(
-      repository.baseline(repository.tree(), [loaded]),
+      repository.baseline(repository.tree(), [cold]),
       repository.io('b'),
     );
-    expect(result).toMatchObject({ serial: true, unstable: [], verdicts: [{ status: 'green' }] });
-    expect(result.notes.join()).toMatch(/failed side by side gave other results alone \(loaded\)/);
+    expect(result).toMatchObject({ unstable: [], verdicts: [{ status: 'green' }] });
   });
 
   it('does not repeat finished checks, passed or failed, when it resumes after a stop', async () => {
@@ -121,12 +130,8 @@ describe('the baseline', () => {
     const specs = [check('echo tests; exit 1'), check('test -f a')];
     const payload = repository.baseline(repository.tree(), specs, null, 0);
     const stop = new AbortController();
-    const waiting = Promise.withResolvers<void>();
-    let reached = 0;
-    const stopping: Exec = async (argv, options) => {
-      if (!argv[2]?.endsWith('; test -f a')) return direct(argv, options);
-      if ((reached += 1) === 2) waiting.resolve(stop.abort());
-      await waiting.promise;
+    const stopping: Exec = (argv, options) => {
+      if (argv[2]?.endsWith('; test -f a')) stop.abort();
       return direct(argv, options);
     };
     const stopped = createActivities(repository).baseline(payload, { ...repository.io('b', stopping), signal: stop.signal });
@@ -138,42 +143,25 @@ describe('the baseline', () => {
     };
     const result = await createActivities(repository).baseline(payload, repository.io('c', counting));
     expect(result.verdicts.map(({ status }) => status)).toEqual(['red', 'green']);
-    expect(started).toEqual(['test -f a', 'test -f a']);
+    expect(started).toEqual(['test -f a']);
   });
 
-  it('marks a check with differing results as flaky if there is no time for a rerun', async () => {
+  it('says so if there is no time to repeat a failure', async () => {
     const repository = await repositoryOf({ a: 'x' });
-    const shaky = check(`mkdir '${join(repository.home, 'once')}'; code=$?; sleep 0.2; exit $code`, { name: 'shaky' });
-    const payload = repository.baseline(repository.tree(), [check('true', { name: 'firm' }), shaky], null, 300);
+    const payload = repository.baseline(repository.tree(), [check('sleep 0.2; exit 1')], null, 300);
     const result = await createActivities(repository).baseline(payload, repository.io('b'));
-    expect(result).toMatchObject({ serial: true, unstable: ['shaky'], verdicts: [{ status: 'green' }, { status: 'green' }] });
-    expect(result.notes.join()).toMatch(
-      /the time limit is too short to rerun the checks one at a time: one result that differed/,
-    );
+    expect(result.notes).toContain('the time limit is too short to rerun the failing checks');
   });
 
-  it('distinguishes checks that interfere with each other from flaky tests', async ({ annotate }) => {
-    await annotate('four baselines of checks that wait for each other');
+  it('marks a failing check as flaky if its reruns disagree', async () => {
     const repository = await repositoryOf({ a: 'x' });
-    const at = (name: string): string => `'${join(repository.home, name)}'`;
-    // The first waits for its twin once and then meets it at a directory that only one can make; the second never says the same twice.
-    const twin = `echo >> ${at('started')}; for n in $(seq 200); do [ $(wc -l < ${at('started')}) -ge 2 ] && break; sleep 0.02; done`;
-    const meets = check(`${twin}; mkdir ${at('lock')} && sleep 0.3 && rmdir ${at('lock')}`, { name: 'meets', kind: 'build' });
-    const shaky = check(`for n in 1 2 3 4; do mkdir ${at('turn')}$n 2>&1 && exit $((n % 2)); done`, {
-      name: 'shaky',
-      kind: 'build',
-    });
-    const alone = await createActivities(repository).baseline(
-      repository.baseline(repository.tree(), [meets]),
+    const turn = `'${join(repository.home, 'turn')}'`;
+    const shaky = check(`for n in 1 2 3; do mkdir ${turn}$n 2>&1 && exit $((n % 2)); done`, { name: 'shaky', kind: 'build' });
+    const result = await createActivities(repository).baseline(
+      repository.baseline(repository.tree(), [shaky]),
       repository.io('b'),
     );
-    expect(alone).toMatchObject({ serial: true, unstable: [], verdicts: [{ status: 'green' }] });
-    expect(alone.notes.join()).toMatch(/one at a time they agree/);
-    const both = await createActivities(repository).baseline(
-      repository.baseline(repository.tree(), [meets, shaky]),
-      repository.io('c'),
-    );
-    expect(both).toMatchObject({ serial: true, unstable: ['shaky'] });
+    expect(result).toMatchObject({ unstable: ['shaky'], verdicts: [{ status: 'green' }] });
   });
 
   it('names an ignored file that a failing check may need, without copying secrets', async () => {
@@ -315,6 +303,34 @@ describe('a candidate tree', () => {
     expect(results.map((result) => result.verdicts[0]!.status)).toEqual(['green', 'green', 'green']);
   });
 
+  it('is not blamed for colliding with the checks of another, which then run one at a time', async () => {
+    const repository = await repositoryOf({ a: '0' });
+    const at = (name: string): string => `'${join(repository.home, name)}'`;
+    // The holder of the "port" keeps it until the other check has failed on it, if one is under way.
+    const hold = `grep -q '[12]' a && for n in $(seq 500); do [ -e ${at('collisions')} ] && break; sleep 0.02; done; sleep 0.5`;
+    const command = `mkdir ${at('port')} || { echo >> ${at('collisions')}; exit 1; }; ${hold}; rmdir ${at('port')}`;
+    const checks = [check(command, { name: 'port', kind: 'build' })];
+    const { baseline, candidate } = createActivities(repository);
+    const base = await baseline(repository.baseline(repository.tree(), checks), repository.io('b'));
+    const checkTogether = async (...texts: string[]) => {
+      const trees: string[] = [];
+      for (const text of texts) {
+        await repository.write({ a: text });
+        trees.push(repository.tree());
+      }
+      const common = { task: 't', fence: 1, taskChecks: [], mends: [], baseline: base.blob, unstable: [], serial: false };
+      const results = trees.map((tree) => candidate({ ...repository.baseline(tree, checks), ...common }, repository.io(tree)));
+      return (await Promise.all(results)).flatMap(({ violations, review = [], suspects = [] }) => [
+        ...violations,
+        ...review,
+        ...suspects,
+      ]);
+    };
+    expect(await checkTogether('1', '2')).toEqual([]);
+    expect(await checkTogether('3', '4')).toEqual([]);
+    expect(await readFile(join(repository.home, 'collisions'), 'utf8')).toBe('\n');
+  }, 60_000);
+
   it('runs without network inside the sandbox it was asked for', async () => {
     const repository = await repositoryOf({ a: 'x' });
     const asked: unknown[] = [];
@@ -330,6 +346,6 @@ describe('a candidate tree', () => {
     const payload = { ...repository.baseline(repository.tree(), [check('true')], 'true'), sandbox: 'full' as const };
     await createActivities(repository).baseline(payload, repository.io('b', exec));
     expect(asked).toContainEqual({ network: false, inside: true });
-    expect(asked.filter((each) => (each as { network: boolean }).network)).toHaveLength(2); // the user's own setup line, per clone
+    expect(asked.filter((each) => (each as { network: boolean }).network)).toHaveLength(1); // the user's own setup line
   });
 });

@@ -112,7 +112,7 @@ export const total = (a, b) => a + b + Number(${condition});\n`,
   });
 
   it('is ignored if it also fails without the change', async () => {
-    const flaky = wrongIf('run % 3 === 0');
+    const flaky = wrongIf('run % 3 === 2');
     const { change } = await project({ ...FILES, ...flaky }, ['node --test']);
     const result = await change(NOTES, SOURCE_ONLY);
     expect(result.flaky).toEqual(['node --test: adds']);

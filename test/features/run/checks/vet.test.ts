@@ -7,9 +7,10 @@ import { check, Repository } from './repository.ts';
 
 const GOOD = 'exports.add = (a, b) => a + b;';
 const BAD = 'exports.add = (a, b) => a - b;';
+const JUDGE = ['/bin/echo', '{"closed":["a finding"],"refused":[]}'];
 
 /** The violations of a change on a base with this `add.js`, when the baseline says that `adds` passes in a slow check. */
-async function vet(code: string, edits: Record<string, string>): Promise<string[]> {
+async function vet(code: string, edits: Record<string, string>, judge = JUDGE): Promise<string[]> {
   const repository = await Repository.make({
     'add.js': code,
     'add.test.js':
@@ -24,16 +25,25 @@ async function vet(code: string, edits: Record<string, string>): Promise<string[
   const verdicts = [{ check: 'node --test', status: 'green', durationMs: 60_000, tests: { adds: 'pass' } }];
   const payload = {
     ...repository.baseline(repository.tree(), [check('node --test')]),
-    task: { id: 't', judge: [] },
+    task: { id: 't', judge },
     base,
     paths: Object.keys(edits),
     baseline: await io.blobs.put(JSON.stringify(verdicts)),
     unstable: [],
     serial: false,
   } as unknown as work.VetPayload;
-  const result = await vetActivity({ checks, places, failureText: () => '' } as unknown as ProbeDependencies)(payload, io);
+  const result = await vetActivity({
+    checks,
+    places,
+    failureText: () => '',
+    services: () => ({}),
+  } as unknown as ProbeDependencies)(payload, io);
   return result.violations.map(({ rule, detail }) => `${rule} ${detail}`);
 }
+
+it('leaves the tests of a change that no goal judges to the full checks', async () => {
+  expect(await vet(GOOD, { 'add.js': BAD }, [])).toEqual([]);
+});
 
 it('rejects a change early when it breaks a test that imports it', async () => {
   expect(await vet(GOOD, { 'add.js': BAD })).toEqual(['affected-test-failed node --test: adds']);

@@ -36,13 +36,13 @@ describe('a run whose process supervisor is killed during the baseline checks', 
     const fleet = await fleetOf(repo);
     const liveRun = await startRun(fleet, runRequest);
 
-    // The baseline runs each check twice in parallel. The host is this process, so the supervisor is our child.
-    await expect.poll(() => countRunningChecks(fleet), { interval: 1, timeout: 50_000 }).toBe(2);
+    // The host is this process, so the supervisor is our child.
+    await expect.poll(() => countRunningChecks(fleet), { interval: 1, timeout: 50_000 }).toBe(1);
     killHard(findSupervisorPid(process.pid)!);
     const { run, tasks } = await liveRun.ended;
 
-    // The killed checks count neither as failures nor as a reason to run checks serially.
-    expect(run.baseline).toMatchObject({ serial: false, verdicts: [{ status: 'green' }] });
+    // The killed check does not count as a failure.
+    expect(run.baseline).toMatchObject({ verdicts: [{ status: 'green' }] });
     expect(tasks[0]!.attempts[0]!.violations).toMatchObject([{ rule: 'green-turned-red' }]);
     expect(run).toMatchObject({ phase: 'finished', reason: 'done', landed: 0 });
   }, 60_000);

@@ -77,12 +77,7 @@ export async function baselineOnDemand(
 
   for (const verdict of all) await rememberTests(checks.options.places, verdict.spec, verdict);
   await checks.prune();
-  return describeBaseline(
-    checks,
-    target,
-    { verdicts: all, unstable, serial: false, notes: [...notes, ...uncomparedNotes(uncompared)] },
-    io,
-  );
+  return describeBaseline(checks, target, { verdicts: all, unstable, notes: [...notes, ...uncomparedNotes(uncompared)] }, io);
 }
 
 function uncomparedNotes(checks: readonly string[]): string[] {

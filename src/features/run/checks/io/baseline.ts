@@ -1,5 +1,5 @@
 /**
- * Implements the `work.baseline` activity. It runs the checks on the base tree twice, in two "passes", to detect flaky
+ * Implements the `work.baseline` activity. It runs the checks once on the base tree, and repeats only failures, to detect flaky
  * ("unstable") results. It also diagnoses "unusable" checks, whose results cannot show whether a change made things worse. A
  * check reports either tests or "findings", such as a linter's messages.
  */
@@ -9,11 +9,12 @@ import type { ActivityFunction, ActivityIo } from '../../../../runtime/embedded/
 import { seedingCaches } from '../../../../shared/workspace/environment/build-caches.ts';
 import { readTree } from '../../../../shared/workspace/repository/read-tree.ts';
 import { BaselineRuns } from './baseline-runs.ts';
-import type { Checks, TreeOfRun } from './checker.ts';
+import type { Checks, RunChecks, TreeOfRun } from './checker.ts';
 import { isLoadFailure } from './parse/crashes.ts';
 import { postinstallProblems } from './postinstall.ts';
 import { redetectChecks, isDetected } from './detection/redetect.ts';
 import { mayBuild } from './detection/script.ts';
+import { failsAgain, narrowToFailures } from './retry.ts';
 import { Diagnosis, incompleteJob, isSetAside, setAsideNote, withoutResult } from './unusable.ts';
 import {
   asTestCheck,
@@ -25,6 +26,8 @@ import {
 } from './verdicts.ts';
 
 const BASELINE_SHARE = 0.5; // share of the remaining time limit that reruns may use; the tasks need the rest
+/** Checks "mostly wait" if they take at least this long, and use at most this share of one core. */
+const WAITING = { durationMsMin: 2000, cpuShareMax: 1 / 3 };
 
 export type Base = TreeOfRun & { readonly checks: readonly work.CheckSpec[] };
 
@@ -33,36 +36,25 @@ export function baselineActivity(checks: Checks): ActivityFunction<work.Baseline
     // The baseline runs the user's own commit, so its build output may fill the caches that later checks and agents use.
     const io = seedingCaches(baseIo);
     const specs = await checksInTree(checks, payload, io);
-    const buildResult = (
-      found: readonly Verdict[],
-      unstable: readonly string[],
-      serial: boolean,
-      notes: readonly string[],
-    ): Promise<work.BaselineResult> => {
-      const verdicts = found.map((verdict, index) => ({ ...verdict, spec: asTestCheck(specs[index]!, verdict) }));
-      return describeBaseline(checks, payload, { verdicts, unstable, serial, notes }, io);
-    };
     const keys = await checks.keys(payload, specs, io);
-    // Reuse only passing cached verdicts. A failure may have been transient, and a test recorded as failing protects nothing.
-    const cachedPasses = (await checks.cachedVerdicts(keys, specs, io)).flatMap((verdict) =>
-      verdict !== null && isClean(verdict) ? [verdict] : [],
-    );
-    if (cachedPasses.length === specs.length) return buildResult(cachedPasses, [], false, []);
+    const cached = await checks.cachedVerdicts(keys, specs, io);
 
     const began = awakeNow();
     const hasTimeFor = (ms: number): boolean => ms <= (payload.budget - (awakeNow() - began)) * BASELINE_SHARE;
     const runs = new BaselineRuns(checks, payload, io);
-    const { verdicts, unstable, serial, notes, isOwn } = await measure(runs, specs, hasTimeFor);
-    // Cache the passing verdicts, unless the passes disagreed (`serial`) or did not use the tree's own dependencies.
-    if (!serial && isOwn) {
-      await checks.cacheVerdicts(
-        keys.filter((_, index) => isClean(verdicts[index]!)),
-        verdicts.filter(isClean),
-        io,
-      );
-    }
+    const narrow = (spec: work.CheckSpec, verdict: Verdict) => narrowToFailures(spec, verdict, payload, io);
+    const first = await runs.pass('first', specs, cached);
+    const { verdicts: found, unstable, notes } = await repeatFailures({ runs, specs, hasTimeFor, narrow }, first);
+
+    // A `problem` means that the user's installed packages stood in for the tree's own.
+    const isCacheable = (verdict: Verdict): boolean =>
+      first.problem === null && !unstable.some((name) => name === verdict.check || name.startsWith(`${verdict.check}: `));
+    const cacheable = keys.filter((_, index) => isCacheable(found[index]!));
+    await checks.cacheVerdicts(payload, cacheable, found.filter(isCacheable), io);
     await checks.prune();
-    const result = await buildResult(verdicts, unstable, serial, notes);
+
+    const verdicts = found.map((verdict, index) => ({ ...verdict, spec: asTestCheck(specs[index]!, verdict) }));
+    const result = await describeBaseline(checks, payload, { verdicts, unstable, notes }, io);
     if (!io.signal.aborted) await runs.discard();
     return result;
   };
@@ -78,12 +70,7 @@ export async function checksInTree(checks: Checks, base: Base, io: ActivityIo): 
 export async function describeBaseline(
   checks: Checks,
   target: TreeOfRun,
-  {
-    verdicts,
-    unstable,
-    serial,
-    notes,
-  }: Omit<Measurement, 'isOwn' | 'verdicts'> & { readonly verdicts: readonly VerdictWithSpec[] },
+  { verdicts, unstable, notes }: Omit<Measurement, 'verdicts'> & { readonly verdicts: readonly VerdictWithSpec[] },
   io: ActivityIo,
 ): Promise<work.BaselineResult> {
   const diagnosis = new Diagnosis(target, checks, io);
@@ -104,91 +91,101 @@ export async function describeBaseline(
   }
   return {
     verdicts: await Promise.all(verdicts.map((verdict) => diagnosis.summarize(verdict))),
-    blob: await io.blobs.put(serializeVerdicts(verdicts)),
+    blob: await io.blobs.put(serializeVerdicts(verdicts.map((verdict) => ({ ...verdict, tree: target.tree })))),
     unstable,
-    serial,
+    serial: false,
+    ...(mostlyWait(verdicts) && { mostlyWaits: true }),
     notes: [...notes, ...postinstallProblems(verdicts[0]), ...setAsideNotes, ...(await diagnosis.ignoredFileNotes(verdicts))],
     red: verdicts.filter((verdict) => !isSetAside(verdict)).flatMap(failureLines),
     ...(unusable.length === 0 ? {} : { unusable }),
   };
 }
 
+function mostlyWait(verdicts: readonly Verdict[]): boolean {
+  const durationMs = verdicts.reduce((sum, verdict) => sum + verdict.durationMs, 0);
+  const cpuMs = verdicts.reduce((sum, verdict) => sum + (verdict.cpuMs ?? verdict.durationMs), 0);
+  return durationMs >= WAITING.durationMsMin && cpuMs <= durationMs * WAITING.cpuShareMax;
+}
+
 interface Measurement {
   readonly verdicts: readonly Verdict[];
   /** The checks and tests whose results differed between passes. */
   readonly unstable: readonly string[];
-  /** Whether the run must execute its checks one at a time, because concurrent passes gave unreliable results. */
-  readonly serial: boolean;
   readonly notes: readonly string[];
-  /** False if the tree's own dependencies could not be installed, so that the user's installed packages were used. */
-  readonly isOwn: boolean;
+}
+
+interface Repetition {
+  readonly runs: BaselineRuns;
+  readonly specs: readonly work.CheckSpec[];
+  readonly hasTimeFor: (ms: number) => boolean;
+  readonly narrow: (spec: work.CheckSpec, verdict: Verdict) => Promise<work.CheckSpec | null>;
 }
 
 /**
- * Runs the checks in up to four passes:
- * - The first two run concurrently unless they share a service, so they may conflict on a port or slow each other down.
- * - The third runs alone. It repeats the checks that differed, or whose failure may have been caused by load.
- * - The fourth also runs alone, if any results have differed so far. Results that differ between the third and fourth are
- * unstable.
+ * A test that is recorded as failing protects nothing, so a failure must recur:
+ * - The failing tests run again, without the others. That can only confirm their failure.
+ * - Otherwise their check runs again, and a third time if the result differs. What differs between those two is unstable.
  */
-async function measure(
-  runs: BaselineRuns,
-  specs: readonly work.CheckSpec[],
-  hasTimeFor: (ms: number) => boolean,
-): Promise<Measurement> {
-  // Only the first pass (`true`) reports its verdicts as they arrive.
-  const [first, second] = await settleBoth([runs.pass('first', specs, true), runs.pass('second', specs)]);
-  const notes = [...new Set([...first.notes, ...second.notes])];
-  const isOwn = first.problem === null && second.problem === null;
-  const firstPassResult = { verdicts: first.verdicts, unstable: [], serial: false, notes, isOwn };
+async function repeatFailures({ runs, specs, hasTimeFor, narrow }: Repetition, first: RunChecks): Promise<Measurement> {
+  const verdicts = new Map(first.verdicts.map((verdict) => [verdict.check, verdict]));
+  const latest = ({ name }: work.CheckSpec): Verdict => verdicts.get(name)!;
+  const canRepeat = (checks: readonly work.CheckSpec[]): boolean =>
+    hasTimeFor(withBuilds(specs, checks).reduce((sum, spec) => sum + latest(spec).durationMs, 0));
+  const repeat = async (label: string, checks: readonly work.CheckSpec[]): Promise<Verdict[]> => {
+    const pass = checks.length === 0 ? [] : (await runs.pass(label, withBuilds(specs, checks))).verdicts;
+    return pass.filter(({ check }) => checks.some(({ name }) => name === check));
+  };
+  const result = (unstable: readonly string[], ...notes: string[]): Measurement => ({
+    verdicts: [...verdicts.values()],
+    unstable,
+    notes: [...first.notes, ...notes],
+  });
 
-  const disagreed = verdictDifferences(first.verdicts, second.verdicts);
-  const doubtful = specs.filter(
-    (spec, index) =>
-      mayBeCausedByLoad(spec, first.verdicts[index]!) ||
-      verdictDifferences([first.verdicts[index]!], [second.verdicts[index]!]).length > 0,
-  );
-  if (doubtful.length === 0 || [first, second].every((pass) => hasBlockedJob(specs, pass.verdicts))) return firstPassResult;
+  const isCachedFailure = (spec: work.CheckSpec): boolean => latest(spec).cached && !isClean(latest(spec));
+  if (!specs.some(isCachedFailure) && hasBlockedJob(specs, first.verdicts)) return result([]);
+  const doubtful = specs.filter((spec) => isCachedFailure(spec) || mayBeTransient(spec, latest(spec)));
+  if (doubtful.length === 0) return result([]);
+  if (!canRepeat(doubtful)) return result([], 'the time limit is too short to rerun the failing checks');
 
-  const last = specs.indexOf(doubtful.at(-1)!);
-  // Rerun the doubtful checks, and any earlier check that may build something that they need.
+  const narrowed = await Promise.all(doubtful.map((spec) => narrow(spec, latest(spec))));
+  const recurring = (
+    await repeat(
+      'narrowed',
+      narrowed.flatMap((spec) => spec ?? []),
+    )
+  ).filter((again) => failsAgain(verdicts.get(again.check)!, again));
+  for (const { check, output } of recurring) {
+    const earlier = verdicts.get(check)!;
+    verdicts.set(check, { ...earlier, output: earlier.output ?? output, cached: false, confirmed: true });
+  }
+
+  const open = doubtful.filter(({ name }) => !recurring.some(({ check }) => check === name));
+  const earlier = open.map(latest);
+  const second = await repeat('second', open);
+  const hasChanged = (index: number): boolean => verdictDifferences([earlier[index]!], [second[index]!]).length > 0;
+  for (const [index, verdict] of second.entries()) {
+    verdicts.set(verdict.check, hasChanged(index) ? verdict : { ...verdict, confirmed: true });
+  }
+
+  const changed = open.filter((_, index) => hasChanged(index));
+  if (changed.length === 0) return result([]);
+  // Without time for a third run, the first stands in for it.
+  const third = canRepeat(changed) ? await repeat('third', changed) : earlier.filter((_, index) => hasChanged(index));
+  const unstable = verdictDifferences(changed.map(latest), third);
+  for (const verdict of third) verdicts.set(verdict.check, mergeVerdicts(verdicts.get(verdict.check)!, verdict));
+  return unstable.length === 0 ? result([]) : result(unstable, `two runs of the same tree disagreed (${formatNames(unstable)})`);
+}
+
+/** Returns these versions of some checks, after the earlier checks that may build something for them. */
+function withBuilds(specs: readonly work.CheckSpec[], wanted: readonly work.CheckSpec[]): work.CheckSpec[] {
+  const last = specs.findIndex(({ name }) => name === wanted.at(-1)!.name);
   const mayBeNeeded = ({ step, kind, command }: work.CheckSpec): boolean =>
     step === undefined
       ? mayBuild(command)
-      : doubtful.some((other) => other.step?.job === step.job) && (kind === 'build' || mayBuild(command));
-  const toRerun = specs.filter((spec, index) => doubtful.includes(spec) || (index < last && mayBeNeeded(spec)));
-  const before = toRerun.map((spec) => first.verdicts[specs.indexOf(spec)]!);
-  const durationMs = before.reduce((sum, verdict) => sum + verdict.durationMs, 0);
-  const merged = first.verdicts.map((verdict, index) => mergeVerdicts(verdict, second.verdicts[index]!));
-
-  if (!hasTimeFor(disagreed.length === 0 ? durationMs : 2 * durationMs)) {
-    if (disagreed.length === 0) {
-      return { ...firstPassResult, notes: [...notes, 'the time limit is too short to rerun the failing checks alone'] };
-    }
-    // There is no time for serial reruns, so treat the results that differed as unstable and add a note.
-    const resultCount = disagreed.length === 1 ? 'one result' : `${disagreed.length} results`;
-    const note = `the time limit is too short to rerun the checks one at a time: ${resultCount} that differed between two runs will not count against a change`;
-    return { verdicts: merged, unstable: disagreed, serial: true, notes: [...notes, note], isOwn };
-  }
-
-  const third = await runs.pass('third', toRerun);
-  const changed = disagreed.length > 0 ? disagreed : verdictDifferences(before, third.verdicts);
-  if (changed.length === 0) return firstPassResult;
-
-  const fourth = await runs.pass('fourth', toRerun);
-  const unstable = verdictDifferences(third.verdicts, fourth.verdicts);
-  const serialVerdicts = new Map(
-    third.verdicts.map((verdict, index) => [verdict.check, mergeVerdicts(verdict, fourth.verdicts[index]!)]),
+      : wanted.some((other) => other.step?.job === step.job) && (kind === 'build' || mayBuild(command));
+  return specs.flatMap(
+    (spec, index) => wanted.find(({ name }) => name === spec.name) ?? (index < last && mayBeNeeded(spec) ? spec : []),
   );
-
-  const found =
-    disagreed.length > 0
-      ? `two runs of the same tree disagreed (${formatNames(changed)})`
-      : `checks that failed side by side gave other results alone (${formatNames(changed)})`;
-  const conclusion =
-    unstable.length === 0 ? 'one at a time they agree' : `one at a time ${unstable.length} of them still disagree`;
-  const verdicts = merged.map((verdict) => serialVerdicts.get(verdict.check) ?? verdict);
-  return { verdicts, unstable, serial: true, notes: [...notes, `${found}; ${conclusion}: checks run one at a time`], isOwn };
 }
 
 /** Whether a job cannot reach its tests. The run then stops, and further passes would only delay that. */
@@ -201,8 +198,8 @@ function hasBlockedJob(specs: readonly work.CheckSpec[], found: readonly Verdict
   });
 }
 
-/** Whether a failure could have been caused by machine load. Lint findings and missing programs do not depend on load. */
-function mayBeCausedByLoad(spec: work.CheckSpec, verdict: Verdict): boolean {
+/** Whether a failure may be flaky, or caused by load. Lint findings and missing programs are neither. */
+function mayBeTransient(spec: work.CheckSpec, verdict: Verdict): boolean {
   if (verdict.status === 'unavailable') return verdict.exitCode === null && verdict.cause.includes('killed');
   return !isClean(verdict) && (asTestCheck(spec, verdict).kind === 'tests' || verdict.findings.length === 0);
 }
@@ -228,14 +225,6 @@ function failureLines(verdict: work.CheckVerdict, at: number): { check: string; 
   const lines = details.length > 0 ? details : verdict.tail.trimEnd().split('\n').slice(-FAILURE_LINES);
   const shown = lines.slice(0, at < DETAILED_CHECKS_MAX ? FAILURE_LINES : 1).map((line) => line.slice(0, FAILURE_LINE_MAX));
   return [{ check: verdict.check, lines: shown }];
-}
-
-/** Like `Promise.all`, but waits for both jobs before rejecting, so that neither keeps running unobserved. */
-async function settleBoth<T>(jobs: readonly [Promise<T>, Promise<T>]): Promise<[T, T]> {
-  const [a, b] = await Promise.allSettled(jobs);
-  if (a.status === 'rejected') throw a.reason;
-  if (b.status === 'rejected') throw b.reason;
-  return [a.value, b.value];
 }
 
 /**

@@ -21,6 +21,7 @@ import { comparisonGaps } from './comparison-gaps.ts';
 import { firstChecks } from './detection/first-checks.ts';
 import { type Compared, Judge, type LandingRule } from './judge.ts';
 import { findNewFlakes } from './new-flakes.ts';
+import { findOldFlakes } from './old-flakes.ts';
 import { postinstallProblems } from './postinstall.ts';
 import { CheckRuns } from './retry.ts';
 import { classifyCommand, inspectsFiles } from './detection/script.ts';
@@ -102,7 +103,10 @@ export function checkActivity(checks: Checks, rules: CheckRules): ActivityFuncti
     const specs = knownChecks.length > 0 ? knownChecks : await firstChecks(checks, given, io);
     const all = [...specs, ...taskCheckSpecs(given, checks).map(({ spec }) => spec)];
     const probe = await rules.probe?.(all);
-    const runs = await CheckRuns.start(checks, given, { checks: all, redetect: true, serial: given.serial, probe }, io);
+    // The failures of a check that the change must repair are all in question.
+    const before = (name: string): Verdict | undefined =>
+      stored.find(({ check }) => check === name && !given.mends.includes(name));
+    const runs = await CheckRuns.start(checks, given, { checks: all, redetect: true, serial: given.serial, probe, before }, io);
     if (given.baseOnDemand === undefined) {
       const renewed = await renewTextBaseline(checks, given, { stored, change: runs.measured }, io);
       return judgeRuns(checks, rules, given, renewed, runs, io);
@@ -152,9 +156,14 @@ async function judgeRuns(
     before: (check) => judge.before(check),
     blames: (verdict) =>
       taskSpecs.some(({ spec }) => spec.name === verdict.check) ? verdict.status !== 'green' : judge.blames(verdict),
+    async findOldFlakes(after) {
+      const found = await findOldFlakes(checks, payload, { baseline: judge.baseline, after }, io);
+      judge.unstable.push(...found);
+      return found;
+    },
   });
 
-  const verdicts = measured.results.map(({ spec, verdict }): VerdictWithSpec => ({ ...verdict, spec }));
+  const verdicts = measured.results.map(({ spec, verdict }): VerdictWithSpec => ({ ...verdict, spec, tree: payload.tree }));
   const diagnosis = new Diagnosis(payload, checks, io);
   const buildResult = async (violations: readonly work.Violation[]): Promise<work.CheckResult> => ({
     verdicts: await Promise.all(verdicts.map((verdict) => diagnosis.summarize(verdict))),
@@ -171,7 +180,7 @@ async function judgeRuns(
 
   const shared = verdicts.filter(({ spec }) => isShared(spec));
   const taskVerdicts = verdicts.slice(shared.length);
-  const flaky = verdicts.flatMap((verdict) => [...(verdict.flaky ?? []), ...unstableFailures(verdict, payload.unstable)]);
+  const flaky = verdicts.flatMap((verdict) => [...(verdict.flaky ?? []), ...unstableFailures(verdict, judge.unstable)]);
   const outcome = await judge.decide(shared, diagnosis);
   const violations = [
     ...outcome.violations,
@@ -188,7 +197,7 @@ async function judgeRuns(
     if (gaps.length > 0) summaries[at] = { ...summaries[at]!, notCompared: truncate(gaps.join('; '), DETAIL_MAX) };
   }
 
-  const flakes = await findNewFlakes(checks, payload, { verdicts, unstable: judge.unstable }, io);
+  const flakes = await findNewFlakes(checks, payload, { verdicts, unstable: judge.unstable, collided: runs.collided }, io);
   const ownChecks = taskVerdicts.filter((_, at) => taskSpecs[at]!.landed === null);
   const reasons = [...added, ...outcome.review, ...(await untestedTaskChecks(ownChecks, diagnosis)), ...flakes.review];
 
@@ -203,7 +212,7 @@ async function judgeRuns(
       ...optionalList('newTests', examined?.newTests ?? [], VERIFIED_MAX),
       ...(examined?.failsWithout === true && { failsWithout: true }),
       ...(examined?.measured === undefined ? {} : { measured: examined.measured }),
-      ...optionalList('flaky', [...flaky, ...(examined?.flaky ?? [])], FLAKY_MAX),
+      ...optionalList('flaky', [...flaky, ...runs.collided, ...(examined?.flaky ?? [])], FLAKY_MAX),
       ...(flakes.suspects.length > 0 && { suspects: flakes.suspects.slice(0, FLAKY_MAX) }),
     };
   };

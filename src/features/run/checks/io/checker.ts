@@ -16,6 +16,7 @@ import type { DependencyProblem } from '../../../../shared/workspace/environment
 import { releaseCheckout, withdrawCheckout } from '../../../../shared/workspace/repository/checkout-pool.ts';
 import { removeInBackground } from '../../../../shared/workspace/repository/remove-tree.ts';
 import { pictureCacheDirectory } from '../../../../runtime/embedded/places.ts';
+import { areChecksIsolated, CheckLock, type LockHolder } from './check-lock.ts';
 import { checkConditions, queryNodeVersion } from './conditions.ts';
 import { redetectChecks, isDetected, type PlanOption, treeOnDisk } from './detection/redetect.ts';
 import { runInOrder } from './jobs/job-runner.ts';
@@ -43,7 +44,7 @@ export interface CheckActivities extends PlanOption {
   readonly onVerdict?: (verdict: work.VerdictSummary) => void;
   /** The limits of one program that runs with a fault. */
   readonly eachAllowance?: work.Allowance | undefined;
-  /** Marks the cached failures that this run produced. Default: the run's name, which must then be unique. */
+  /** Marks the cached verdicts that this run produced. Default: the run's name, which must then be unique. */
   readonly origin?: string | undefined;
   /** If true, results are not taken from the cache, but still stored there. */
   readonly isRerun?: boolean;
@@ -104,7 +105,7 @@ export interface Request {
    * selected checks need.
    */
   readonly wants?: (check: work.CheckSpec) => boolean;
-  /** If true, the request does not run at the same time as other serial requests. */
+  /** If true, no other check runs at the same time. */
   readonly serial: boolean;
   /** If true, cached verdicts are ignored. */
   readonly again?: boolean;
@@ -119,6 +120,8 @@ export interface Measured {
   /** Remarks on the checkout's dependencies. */
   readonly notes: readonly string[];
   readonly problem: DependencyProblem | null;
+  /** True if the checks of another tree ran at the same time. */
+  readonly hasOverlapped?: boolean;
 }
 
 /** A checkout whose files a job edits between runs of the checks. */
@@ -142,7 +145,8 @@ export class Checks {
   readonly #cache: VerdictCache;
   readonly #pictures: PictureCache;
   #nodeVersionQuery: Promise<string> | null = null;
-  #queue: Promise<unknown> = Promise.resolve();
+  readonly #lock = new CheckLock();
+  #isSerial = false;
 
   constructor(options: CheckActivities) {
     this.options = options;
@@ -156,29 +160,50 @@ export class Checks {
     return checks.map((check) => checkCacheKey(conditions, check));
   }
 
-  /** Returns the cached verdict of each check, or null. Its pictures are copied to the blobs of `io`. */
+  /** Identifies these checks and all that they depend on, apart from the tree. */
+  async keyOnAnyTree(target: TreeOfRun, checks: readonly work.CheckSpec[], io: ActivityIo): Promise<string> {
+    return verdictKey(['on any tree', ...(await this.keys({ ...target, tree: '' }, checks, io))]);
+  }
+
+  /**
+   * Returns the cached verdict of each check, or null. Its pictures are copied to the blobs of `io`. If checks may use local
+   * services, only the verdicts of the run `target` count, unless `despiteServices` is set.
+   */
   async cachedVerdicts(
     keys: readonly string[],
     checks: readonly work.CheckSpec[],
     io: ActivityIo,
-    { despiteServices = false }: { readonly despiteServices?: boolean } = {},
+    { despiteServices = false, target }: { readonly despiteServices?: boolean; readonly target?: TreeOfRun } = {},
   ): Promise<readonly (Verdict | null)[]> {
+    const isTrusted = ({ origin }: Verdict): boolean =>
+      despiteServices || !this.usesServices || (target !== undefined && origin?.run === this.origin(target));
     const found: (Verdict | null)[] = [];
-    const mayRead = despiteServices ? this.options.isRerun !== true : this.readsCache;
     for (const [index, key] of keys.entries()) {
-      const verdict: Verdict | null = mayRead ? await this.#cache.get(key) : null;
+      const stored: Verdict | null = this.options.isRerun === true ? null : await this.#cache.get(key);
+      const verdict = stored !== null && isTrusted(stored) ? stored : null;
       const isWhole = verdict?.pictures === undefined || (await this.#pictures.restore(verdict.pictures, io.blobs));
       found.push(verdict === null || !isWhole ? null : { ...verdict, check: checks[index]!.name });
     }
     return found;
   }
 
-  async cacheVerdicts(keys: readonly string[], verdicts: readonly Verdict[], io: ActivityIo): Promise<void> {
+  async cacheVerdicts(target: TreeOfRun, keys: readonly string[], verdicts: readonly Verdict[], io: ActivityIo): Promise<void> {
     for (const [index, verdict] of verdicts.entries()) {
       if (verdict.cached || (verdict.status !== 'green' && this.usesServices)) continue;
       if (verdict.pictures !== undefined) await this.#pictures.save(verdict.pictures, io.blobs);
-      await this.#cache.put(keys[index]!, verdict);
+      const stored: Verdict = { ...verdict, origin: { run: this.origin(target), output: verdict.output } };
+      await this.#cache.put(keys[index]!, stored);
     }
+  }
+
+  /** The name under which this run caches its verdicts. */
+  origin({ run }: TreeOfRun): string {
+    return this.options.origin ?? run;
+  }
+
+  /** From now on, the checks of different trees run one at a time. */
+  stopOverlapping(): void {
+    this.#isSerial = true;
   }
 
   /** Gives the project's private services to a command that is not one of the run's checks. */
@@ -221,7 +246,7 @@ export class Checks {
     const planFromCache = async (checks: readonly work.CheckSpec[]): Promise<Plan> => {
       const wanted = checks.filter(wants);
       const keys = wanted.map((check) => checkCacheKey(conditions, check));
-      const cached = request.again === true ? wanted.map(() => null) : await this.cachedVerdicts(keys, wanted, io);
+      const cached = request.again === true ? wanted.map(() => null) : await this.cachedVerdicts(keys, wanted, io, { target });
       const usable = cached.map((verdict, index) =>
         probe?.wants(wanted[index]!) === true && verdict?.coverage?.key !== probe.key ? null : verdict,
       );
@@ -255,25 +280,30 @@ export class Checks {
       return toMeasured(plan!, new Map(needed.map((check, index) => [check, verdicts[index]!])), status.notes);
     };
 
-    return this.#serialized(request.serial, () => this.withCheckout(target, 'candidate', io, job, detect));
+    return this.#withLock(request.serial, async (holder) => {
+      const measured = await this.withCheckout(target, 'candidate', io, job, detect);
+      return { ...measured, hasOverlapped: holder.hasOverlapped };
+    });
   }
 
   /**
    * Runs all checks in order in one fresh checkout. If the tree's own dependencies cannot be installed, it uses the packages that
-   * are installed in the user's working tree.
+   * are installed in the user's working tree. With `serial`, no other check runs at the same time.
    */
   async runFresh(
-    target: TreeOfRun,
+    target: TreeOfRun & { readonly serial?: boolean },
     checks: readonly work.CheckSpec[],
     label: string,
     io: ActivityIo,
     onVerdict?: OnVerdict,
   ): Promise<RunChecks> {
-    return this.withCheckout(target, label, io, async (checkout, options, status) => ({
-      verdicts: await runAll(checks, checkout, options, status, { onVerdict }),
-      notes: status.problem === null ? status.notes : [...status.notes, status.problem.detail],
-      problem: status.problem,
-    }));
+    return this.#withLock(target.serial === true, () =>
+      this.withCheckout(target, label, io, async (checkout, options, status) => ({
+        verdicts: await runAll(checks, checkout, options, status, { onVerdict }),
+        notes: status.problem === null ? status.notes : [...status.notes, status.problem.detail],
+        problem: status.problem,
+      })),
+    );
   }
 
   /**
@@ -340,7 +370,7 @@ export class Checks {
   /**
    * Runs a job in a checkout that it may edit. No verdict is cached, since the files no longer match a tree. If `isPrivate`, the
    * checkout is deleted afterwards instead of being kept for reuse, where an agent could read it. Its verdicts have no pictures unless
-   * `keepsPictures` is set.
+   * `keepsPictures` is set. Nothing repeats its failures, so it runs alone where checks can collide, unless it `mayOverlap`.
    */
   withEditableCheckout<T>(
     target: TreeOfRun & { readonly serial: boolean },
@@ -348,11 +378,12 @@ export class Checks {
       label,
       isPrivate,
       keepsPictures = false,
-    }: { readonly label: string; readonly isPrivate: boolean; readonly keepsPictures?: boolean },
+      mayOverlap = false,
+    }: { readonly label: string; readonly isPrivate: boolean; readonly keepsPictures?: boolean; readonly mayOverlap?: boolean },
     io: ActivityIo,
     job: (checkout: EditableCheckout) => Promise<T>,
   ): Promise<T> {
-    return this.#serialized(target.serial, () =>
+    const start = (): Promise<T> =>
       this.withCheckout(target, label, io, (checkout, options, status) => {
         if (isPrivate) withdrawCheckout(checkout.directory);
         const run: EditableCheckout['run'] = async (checks, wants = () => true, probe) => {
@@ -362,8 +393,10 @@ export class Checks {
           return needed.flatMap((spec, index) => (isWanted(spec) ? [{ ...verdicts[index]!, spec }] : []));
         };
         return job({ ...checkout, options, run });
-      }),
-    );
+      });
+    // Such a job can take many minutes, for which a rerun that only needs an idle machine should not wait.
+    if (!target.serial && areChecksIsolated(target.sandbox)) return start();
+    return this.#withLock(target.serial || !mayOverlap, start);
   }
 
   /** A job's services start empty, so a step that is run by itself needs the planned steps that prepare them. */
@@ -387,13 +420,10 @@ export class Checks {
     return verdictKey([tree, setup, sandbox, ...(await checkConditions(surroundings))]);
   }
 
-  /** If `serial` is set, runs jobs one at a time, for checks that would conflict on ports or databases. */
-  async #serialized<T>(serial: boolean, job: () => Promise<T>): Promise<T> {
-    if (!serial) return job();
-    const before = this.#queue;
-    const queued = before.then(job, job);
-    this.#queue = queued.catch(() => undefined);
-    return queued;
+  #withLock<T>(serial: boolean, job: (holder: LockHolder) => Promise<T>): Promise<T> {
+    // The locks of services already admit one job at a time, and a second kind of lock could deadlock with them.
+    const hasServiceLocks = (this.options.services?.length ?? 0) > 0;
+    return hasServiceLocks ? job({ hasOverlapped: false }) : this.#lock.run(serial || this.#isSerial, job);
   }
 }
 

@@ -1,6 +1,7 @@
 /** Identifies everything outside a tree that the result of a check depends on, for the keys of cached results. */
 import { tmpdir } from 'node:os';
 import type { work } from '../../../../core/contracts/index.ts';
+import { canonicalJson } from '../../../../core/kernel/index.ts';
 import type { Exec } from '../../../../runtime/embedded/exec.ts';
 import { childEnv, toolchainSettings, userPath } from '../../../../shared/workspace/environment/env.ts';
 import { grantedFilesStamp } from '../../../../shared/workspace/environment/granted-files.ts';
@@ -24,7 +25,7 @@ export async function checkConditions({ repository, env, passEnv, access, nodeVe
     passEnv.map((name) => `${name}=${env[name] ?? ''}`).join('\0'),
     ...toolchainSettings(env),
     await dependencyStamp(repository, env),
-    JSON.stringify(access ?? null),
+    canonicalJson(access ?? null),
     await grantedFilesStamp(repository, access),
   ];
 }

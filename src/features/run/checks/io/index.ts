@@ -1,6 +1,7 @@
 /** Detects a repository's checks, runs them and parses their output. */
 export { baselineOnDemand } from './base-on-demand.ts';
 export { baselineActivity } from './baseline.ts';
+export { deferringBaseline } from './deferred-baseline.ts';
 export { checkActivity, type Accepted, type Examined, type CheckRules, type Stage } from './candidate.ts';
 export { Checks, type CoverageProbe, type EditableCheckout, type TreeOfRun } from './checker.ts';
 export { checkConditions, queryNodeVersion } from './conditions.ts';
@@ -20,6 +21,7 @@ export { filesOfTests, loadedTestFiles, narrowToFiles, narrowToTests, stopAtFirs
 export { isWithin } from './detection/projects.ts';
 export { plainChecks, withRunnerCommand } from './selection/runner-command.ts';
 export { detectForRun } from './detection/preflight.ts';
+export { findOldFlakes } from './old-flakes.ts';
 export { runChecks } from './retry.ts';
 export { runPostinstall } from './postinstall.ts';
 export { runCheck, runInCheckout, type Checkout, type RunCheckOptions } from './run.ts';

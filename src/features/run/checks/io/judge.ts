@@ -2,9 +2,9 @@
  * Compares a candidate change's check verdicts with the baseline, and classifies the differences as violations, which reject the
  * change, or as reasons for review.
  *
- * A check or test is "unstable" if its results differed between two runs of the baseline. A check is "unusable" if its result
- * cannot show whether a change made things worse, for example because it cannot start. `mends` names the failing checks that the
- * change is required to fix.
+ * A check or test is "unstable" if its results differed between two runs on a tree without the change. A check is "unusable" if
+ * its result cannot show whether a change made things worse, for example because it cannot start. `mends` names the failing checks
+ * that the change is required to fix.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { successors } from './detection/redetect.ts';
@@ -45,7 +45,7 @@ export interface CheckComparison {
  */
 export class Judge {
   /** The unstable checks and tests (`check: test`), under the checks' current names. */
-  readonly unstable: readonly string[];
+  readonly unstable: string[];
   readonly #baseline: readonly VerdictWithSpec[];
   readonly #rule: LandingRule;
   /** The baseline verdicts, by the check's current name. */
@@ -84,6 +84,11 @@ export class Judge {
       const [name = '', spec] = renamed.find(([old]) => test === old || test.startsWith(`${old}: `)) ?? [];
       return (spec?.name ?? '') + test.slice(name.length);
     });
+  }
+
+  /** The baseline verdicts of the remaining checks, under their current names. */
+  get baseline(): VerdictWithSpec[] {
+    return [...this.#before.values()];
   }
 
   before(check: string): Verdict | undefined {

@@ -9,7 +9,7 @@ import type { Checks, EditableCheckout } from './checker.ts';
 import { TreeEditor } from './mixed-trees.ts';
 import { narrowToTests } from './selection/narrow-tests.ts';
 import { withRunnerCommand } from './selection/runner-command.ts';
-import { testsInState, type Verdict, type VerdictWithSpec } from './verdicts.ts';
+import { failureNames, type VerdictWithSpec } from './verdicts.ts';
 
 export interface NewFlakes {
   /** See `CheckResult`. */
@@ -27,14 +27,25 @@ interface Trial {
   suspects: readonly string[];
 }
 
-/** `verdicts` are those of all checks with the change, and `unstable` lists what was flaky at the baseline. */
+/**
+ * `verdicts` are those of all checks with the change, and `unstable` lists what was flaky at the baseline. `collided` lists what
+ * failed only while other checks ran.
+ */
 export async function findNewFlakes(
   checks: Checks,
   payload: work.CheckPayload,
-  { verdicts, unstable }: { readonly verdicts: readonly VerdictWithSpec[]; readonly unstable: readonly string[] },
+  {
+    verdicts,
+    unstable,
+    collided,
+  }: {
+    readonly verdicts: readonly VerdictWithSpec[];
+    readonly unstable: readonly string[];
+    readonly collided: readonly string[];
+  },
   io: ActivityIo,
 ): Promise<NewFlakes> {
-  const seen = [...(payload.suspects ?? []), ...verdicts.flatMap(({ flaky = [] }) => flaky)];
+  const seen = [...(payload.suspects ?? []), ...collided, ...verdicts.flatMap(({ flaky = [] }) => flaky)];
   const trials = await planTrials(verdicts, new Set(seen.filter((name) => !unstable.includes(name))), payload, io);
   const specs = verdicts.map(({ spec }) => spec);
   const inCheckout = (tree: string, job: (checkout: EditableCheckout) => Promise<void>): Promise<void> =>
@@ -109,14 +120,9 @@ async function repeat(checkout: EditableCheckout, specs: readonly work.CheckSpec
     const verdict = (await checkout.run(all, (spec) => spec === check))[0]!;
     const hasSuspect = Object.keys(verdict.tests ?? {}).some((test) => suspects.includes(`${verdict.check}: ${test}`));
     if (run === 0 && narrowed !== null && !hasSuspect) return null;
-    for (const name of failures(verdict)) failed.add(name);
+    for (const name of failureNames(verdict)) failed.add(name);
   }
   return suspects.filter((name) => failed.has(name));
-}
-
-function failures(verdict: Verdict): string[] {
-  const tests = testsInState(verdict, 'fail').map((test) => `${verdict.check}: ${test}`);
-  return verdict.status === 'green' ? tests : [verdict.check, ...tests];
 }
 
 /** Returns null for a batch of several changes, of which any could be responsible. */

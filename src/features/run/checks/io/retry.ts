@@ -2,14 +2,16 @@
  * Reruns failing checks to separate real failures from flaky ones, and caches only stable results.
  *
  * A failure is first repeated with only the failing tests, in a fresh checkout. That can confirm it, but never excuse it, because
- * a test may fail only together with the others. So if they pass alone, the whole check runs again.
+ * a test may fail only together with the others. So if they pass alone, the whole check runs again. No other check runs meanwhile,
+ * because the failure may have come from a collision or from load.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
+import { areChecksIsolated } from './check-lock.ts';
 import type { Checks, Measured, Request, TreeOfRun } from './checker.ts';
 import { narrowToTests } from './selection/narrow-tests.ts';
 import { withRunnerCommand } from './selection/runner-command.ts';
-import { testsInState, type Verdict, verdictDifferences } from './verdicts.ts';
+import { failureNames, testsInState, type Verdict, verdictDifferences } from './verdicts.ts';
 
 export interface RetryRules {
   /** Checks and tests whose results differed between two runs of the baseline. */
@@ -21,7 +23,14 @@ export interface RetryRules {
    * `UNSTABLE_RUNS_MAX` times.
    */
   readonly before?: (check: string) => Verdict | undefined;
+  /** Returns those of a verdict's failures that also occur without the change. `blames` must excuse them from then on. */
+  readonly findOldFlakes?: (verdict: Verdict) => Promise<readonly string[]>;
 }
+
+/** Without `before`, failures are what the caller is looking for. */
+type StartRequest = Request & Pick<RetryRules, 'before'>;
+
+type Selector = (verdict: Verdict, spec: work.CheckSpec, runs: readonly Verdict[]) => boolean;
 
 export interface RetryRequest extends Request, RetryRules {}
 
@@ -46,8 +55,11 @@ export async function runChecks(checks: Checks, target: TreeOfRun, request: Retr
 
 /** The executions of some checks on one tree. Between `start` and `settle`, a caller can decide what to compare them with. */
 export class CheckRuns {
+  /** The tests (`check: test`) and checks that failed while other checks ran, and passed alone. */
+  readonly collided: string[] = [];
   readonly #checks: Checks;
   readonly #target: TreeOfRun;
+  /** Whether reruns have the machine to themselves. */
   readonly #serial: boolean;
   readonly #io: ActivityIo;
   #first: Measured;
@@ -64,12 +76,19 @@ export class CheckRuns {
     this.#first = first;
   }
 
-  /** Runs the checks, or takes their verdicts from the cache. A check that fails with coverage is repeated without it. */
-  static async start(checks: Checks, target: TreeOfRun, request: Request, io: ActivityIo): Promise<CheckRuns> {
-    const runs = new CheckRuns(checks, target, request.serial, io, await checks.measure(target, request, io));
-    await runs.#renewCachedFailures(request);
+  /**
+   * Runs the checks, or takes their verdicts from the cache. A check that fails with coverage is repeated without it, unless its
+   * failures are known.
+   */
+  static async start(checks: Checks, target: TreeOfRun, request: StartRequest, io: ActivityIo): Promise<CheckRuns> {
+    // Every verified change has expected failures, so a queue would run one check at a time if they too were repeated alone.
+    const serial = request.serial || request.before !== undefined || !areChecksIsolated(target.sandbox);
+    const runs = new CheckRuns(checks, target, serial, io, await checks.measure(target, request, io));
+    await runs.#renewDoubtfulFailures(request);
     for (const { verdict } of runs.#first.results) runs.#runs.set(verdict.check, [verdict]);
-    await runs.#repeat(runs.#select((verdict) => isInstrumented(verdict) && verdict.status !== 'green'));
+
+    const isNew = (verdict: Verdict): boolean => !hasOnlyKnownFailures(verdict, request.before?.(verdict.check));
+    await runs.#repeat(runs.#select((verdict) => isInstrumented(verdict) && verdict.status !== 'green' && isNew(verdict)));
     return runs;
   }
 
@@ -80,71 +99,95 @@ export class CheckRuns {
   }
 
   /** Repeats what the rules call for, and caches the stable verdicts. */
-  async settle({ unstable, blames, before }: RetryRules): Promise<Measured> {
+  async settle({ blames, before, findOldFlakes, ...rules }: RetryRules): Promise<Measured> {
+    const unstable = [...rules.unstable];
     const baseline = ({ check }: Verdict): Verdict | undefined => before?.(check);
     const persistentIn = (runs: readonly Verdict[]): string[] => neverPassed(runs, baseline(runs[0]!), unstable);
     // Some tests skip themselves under coverage.
     const hasOnlyCoverage = ({ check }: Verdict): boolean =>
       isInstrumented(this.#runs.get(check)![0]!) && !this.#repeated.has(check);
     await this.#repeatWhole(this.#select((verdict) => hasOnlyCoverage(verdict) && skipsMore(verdict, baseline(verdict))));
-    for (;;) {
-      // Rerun a check in two cases:
-      // - Its failure does not count against the change, but an unstable test has not passed yet.
-      // - Its failure counts, may be flaky, and has retries left.
-      const toRerun = this.#select((verdict, spec, runs) =>
-        blames(verdict)
-          ? runs.length <= RETRIES_MAX && mayBeFlaky(spec, verdict)
-          : runs.length < UNSTABLE_RUNS_MAX && persistentIn(runs).length > 0,
-      );
-      if (toRerun.length === 0 || !(await this.#repeat(toRerun))) break;
+
+    // Rerun a check in two cases:
+    // - Its failure does not count against the change, but an unstable test has not passed yet.
+    // - Its failure counts, may be flaky, and has retries left.
+    const needsRerun = (verdict: Verdict, spec: work.CheckSpec, runs: readonly Verdict[]): boolean =>
+      blames(verdict)
+        ? runs.length <= RETRIES_MAX && verdict.confirmed !== true && mayBeFlaky(spec, verdict)
+        : runs.length < UNSTABLE_RUNS_MAX && persistentIn(runs).length > 0;
+    await this.#repeatWhile(needsRerun);
+
+    for (const { spec, verdict } of this.measured.results) {
+      if (findOldFlakes === undefined || verdict.status !== 'red' || !blames(verdict) || !mayBeFlaky(spec, verdict)) continue;
+      unstable.push(...(await findOldFlakes(verdict)));
     }
+    if (unstable.length > rules.unstable.length) await this.#repeatWhile(needsRerun);
+
     const results = this.measured.results.map((result) => {
       const runs = this.#runs.get(result.spec.name)!;
       const persistent = runs.length < UNSTABLE_RUNS_MAX ? [] : persistentIn(runs);
       return persistent.length === 0 ? result : { ...result, verdict: { ...result.verdict, persistent } };
     });
-    // A cached failure records its `origin`, so that other Skein runs know to confirm it.
     const stable = results.filter(({ verdict }) => verdict.status === 'green' || !hasUnstableFailure(verdict, unstable));
     await this.#checks.cacheVerdicts(
+      this.#target,
       stable.map(({ key }) => key),
-      stable.map(({ verdict }) =>
-        verdict.status === 'green' ? verdict : { ...verdict, origin: { run: this.#origin, output: verdict.output } },
-      ),
+      stable.map(({ verdict }) => verdict),
       this.#io,
     );
     return { ...this.#first, results };
   }
 
-  get #origin(): string {
-    return this.#checks.options.origin ?? this.#target.run;
+  async #repeatWhile(isSelected: Selector): Promise<void> {
+    for (;;) {
+      const specs = this.#select(isSelected);
+      if (specs.length === 0 || !(await this.#repeat(specs))) return;
+    }
   }
 
-  #select(isSelected: (verdict: Verdict, spec: work.CheckSpec, runs: readonly Verdict[]) => boolean): work.CheckSpec[] {
+  #select(isSelected: Selector): work.CheckSpec[] {
     return this.measured.results.flatMap(({ spec, verdict }) =>
       isSelected(verdict, spec, this.#runs.get(spec.name)!) ? spec : [],
     );
   }
 
-  /** A cached failure from another Skein run may have had a transient cause. Unless it recurs, the check is executed again. */
-  async #renewCachedFailures(request: Request): Promise<void> {
-    const { checks, results } = this.#first;
-    const failures = results.filter(({ verdict }) => verdict.cached && verdict.status !== 'green');
-    const stale = failures.filter(({ verdict }) => verdict.origin?.run !== this.#origin);
+  /**
+   * A failure may have had a transient cause if it was cached by another Skein run, or happened while other checks ran. Unless it
+   * recurs, the check is executed again, and that result replaces it.
+   */
+  async #renewDoubtfulFailures(request: StartRequest): Promise<void> {
+    const { checks, results, hasOverlapped = false } = this.#first;
+    const mayHaveCollided = (spec: work.CheckSpec, verdict: Verdict): boolean => {
+      const before = request.before?.(verdict.check);
+      const wasFailing = before?.tests === null ? before.status !== 'green' : hasOnlyKnownFailures(verdict, before);
+      return hasOverlapped && this.#serial && !wasFailing && (verdict.status === 'timed-out' || mayBeFlaky(spec, verdict));
+    };
+    const origin = this.#checks.origin(this.#target);
+    const failures = results.filter(({ verdict }) => verdict.status !== 'green');
+    const doubtful = failures.filter(({ spec, verdict }) =>
+      verdict.cached ? verdict.origin?.run !== origin : mayHaveCollided(spec, verdict),
+    );
+
     const renewed = new Map<string, Verdict>();
-    for (const { verdict } of failures) renewed.set(verdict.check, { ...verdict, output: verdict.origin?.output ?? null });
-    const recurring = await this.#confirm(stale);
-    for (const { verdict } of stale) {
-      if (recurring.has(verdict.check)) {
-        renewed.set(verdict.check, { ...verdict, output: recurring.get(verdict.check)!.output, cached: false, confirmed: true });
-      }
+    for (const { verdict } of failures) {
+      renewed.set(verdict.check, verdict.cached ? { ...verdict, output: verdict.origin?.output ?? null } : verdict);
     }
-    const wants = ({ name }: work.CheckSpec): boolean => !recurring.has(name) && stale.some(({ spec }) => spec.name === name);
-    const again = { ...request, checks, redetect: false, wants, again: true };
+    const recurring = await this.#confirm(doubtful);
+    for (const [check, { output }] of recurring) {
+      renewed.set(check, { ...renewed.get(check)!, output, cached: false, confirmed: true, isInstrumented: false });
+    }
+
+    const wants = ({ name }: work.CheckSpec): boolean => !recurring.has(name) && doubtful.some(({ spec }) => spec.name === name);
+    const again = { ...request, checks, redetect: false, wants, again: true, serial: this.#serial };
     const fresh = checks.some(wants) ? await this.#checks.measure(this.#target, again, this.#io) : null;
     for (const { verdict } of fresh?.results ?? []) {
-      const hasRecurred = verdict.status === 'red' && verdictDifferences([renewed.get(verdict.check)!], [verdict]).length === 0;
+      const earlier = renewed.get(verdict.check)!;
+      const hasRecurred = verdict.status === 'red' && verdictDifferences([earlier], [verdict]).length === 0;
       renewed.set(verdict.check, hasRecurred ? { ...verdict, confirmed: true } : verdict);
+      if (!earlier.cached) this.collided.push(...vanishedFailures(earlier, verdict));
     }
+    if (this.collided.length > 0 && !areChecksIsolated(this.#target.sandbox)) this.#checks.stopOverlapping();
+
     this.#first =
       fresh?.problem != null
         ? fresh
@@ -173,21 +216,13 @@ export class CheckRuns {
   async #confirm(failures: readonly { spec: work.CheckSpec; verdict: Verdict }[]): Promise<Map<string, Verdict>> {
     const narrowed: work.CheckSpec[] = [];
     for (const { spec, verdict } of failures) {
-      const check = await this.#narrowed(spec, verdict);
+      const check = await narrowToFailures(spec, verdict, this.#target, this.#io);
       if (check !== null) narrowed.push(check);
     }
     const recurs = (again: Verdict): boolean =>
-      again.status === 'red' &&
-      testsInState(failures.find(({ spec }) => spec.name === again.check)!.verdict, 'fail').every(
-        (test) => again.tests?.[test] === 'fail',
-      );
+      failsAgain(failures.find(({ spec }) => spec.name === again.check)!.verdict, again);
     const verdicts = narrowed.length === 0 ? [] : await this.#execute(narrowed);
     return new Map(verdicts.filter(recurs).map((verdict) => [verdict.check, verdict]));
-  }
-
-  async #narrowed(spec: work.CheckSpec, verdict: Verdict): Promise<work.CheckSpec | null> {
-    if (verdict.status !== 'red' || verdict.findings.length > 0 || testsInState(verdict, 'fail').length === 0) return null;
-    return narrowToTests(await withRunnerCommand(spec, this.#target, this.#io), verdict, 'fail');
   }
 
   /** Runs these versions of some of the checks, without coverage or the cache. */
@@ -198,7 +233,41 @@ export class CheckRuns {
   }
 }
 
+/** Returns the check restricted to its failing tests, or null if they are not all that failed, or cannot be selected. */
+export async function narrowToFailures(
+  spec: work.CheckSpec,
+  verdict: Verdict,
+  target: TreeOfRun,
+  io: ActivityIo,
+): Promise<work.CheckSpec | null> {
+  if (verdict.status !== 'red' || verdict.findings.length > 0 || testsInState(verdict, 'fail').length === 0) return null;
+  return narrowToTests(await withRunnerCommand(spec, target, io), verdict, 'fail');
+}
+
+/** Whether every test that fails in `verdict` also fails in the narrowed run `again`. */
+export function failsAgain(verdict: Verdict, again: Verdict): boolean {
+  return again.status === 'red' && testsInState(verdict, 'fail').every((test) => again.tests?.[test] === 'fail');
+}
+
 const isInstrumented = (verdict: Verdict): boolean => verdict.isInstrumented === true && !verdict.cached;
+
+/** Whether the check fails only in tests that failed `before` too. */
+function hasOnlyKnownFailures(verdict: Verdict, before: Verdict | undefined): boolean {
+  const failing = testsInState(verdict, 'fail');
+  return (
+    verdict.status === 'red' &&
+    failing.length > 0 &&
+    failing.every((test) => before?.tests?.[test] === 'fail') &&
+    verdict.findings.every((finding) => before!.findings.includes(finding))
+  );
+}
+
+/** Returns the tests that fail only in `earlier`, or else the check if it does. */
+function vanishedFailures(earlier: Verdict, later: Verdict): string[] {
+  const names = failureNames(earlier).filter((name) => !failureNames(later).includes(name));
+  const tests = names.filter((name) => name !== earlier.check);
+  return tests.length > 0 ? tests : names;
+}
 
 function skipsMore(verdict: Verdict, before: Verdict | undefined): boolean {
   if (before === undefined) return false;
@@ -210,7 +279,7 @@ function skipsMore(verdict: Verdict, before: Verdict | undefined): boolean {
  * Whether a failure may be flaky. Findings and compile errors are deterministic, and repeating a timeout would take just as long.
  */
 function mayBeFlaky(spec: work.CheckSpec, verdict: Verdict): boolean {
-  if (verdict.confirmed === true || verdict.status === 'timed-out') return false;
+  if (verdict.status === 'timed-out') return false;
   if (verdict.status === 'unavailable') return verdict.exitCode === null;
   return spec.kind === 'tests' ? !/\.(?:go|rs):\d+:\d+: /.test(verdict.cause) : verdict.findings.length === 0;
 }

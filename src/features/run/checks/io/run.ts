@@ -93,7 +93,7 @@ export async function runCheck(spec: work.CheckSpec, checkout: Checkout, options
   // A step sets its own variables, and its job has started the services.
   const services = spec.job && options.awaitTurn === undefined ? { ...spec.job, env: {}, before: [] } : undefined;
   const job = script === undefined ? spec.job : services;
-  const { result, logs } = await withRunnerHooks(
+  const { result, logs, cpuMs } = await withRunnerHooks(
     { ...spec, command: script?.command ?? spec.command, sharesSandbox: options.awaitTurn !== undefined },
     checkout.temp,
     (command) =>
@@ -113,7 +113,7 @@ export async function runCheck(spec: work.CheckSpec, checkout: Checkout, options
   const hasTests = baseVerdict.tests !== null || baseVerdict.counts !== null;
   const scan = hasTests && spec.sarif === undefined ? null : await readNewScan(result);
   const skips = results.skipped && { skips: await describeSkips(results.skipped, spec, checkout.directory) };
-  const verdict = { ...(scan === null ? baseVerdict : withScan(baseVerdict, scan)), ...skips };
+  const verdict = { ...(scan === null ? baseVerdict : withScan(baseVerdict, scan)), ...skips, ...(cpuMs !== null && { cpuMs }) };
   if (verdict.status !== 'green') {
     // This verdict, or a stored baseline from text, may have no complete list of tests. The failing ones are then compared.
     const mayLackNames = verdict.tests === null || verdict.files !== undefined;

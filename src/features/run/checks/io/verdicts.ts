@@ -41,7 +41,11 @@ export interface Verdict extends work.CheckVerdict {
    * The tests (`check: test`), or the check itself, that were flaky in the baseline and failed in every execution on this tree.
    */
   readonly persistent?: readonly string[];
-  /** For a cached failure, the Skein run that produced it and its output blob. Other runs execute the check again. */
+  /** Set in a baseline: the tree on which the check had this result. */
+  readonly tree?: string;
+  /** The CPU time of the check's programs, without its services. Absent if it is unknown. */
+  readonly cpuMs?: number;
+  /** For a cached verdict, the Skein run that produced it and its output blob. Other runs confirm a failure. */
   readonly origin?: { readonly run: string; readonly output: BlobRef | null };
   /**
    * Set only on the first verdict of a baseline: the earlier versions of tests that landed changes edited, which later changes
@@ -92,6 +96,12 @@ export function asTestCheck(spec: work.CheckSpec, { tests, counts }: work.CheckV
 
 export function testsInState(verdict: work.CheckVerdict, wanted: work.TestState): string[] {
   return Object.entries(verdict.tests ?? {}).flatMap(([test, state]) => (state === wanted ? [test] : []));
+}
+
+/** Lists the failing tests (`check: test`), and the check itself unless it passes. */
+export function failureNames(verdict: work.CheckVerdict): string[] {
+  const tests = testsInState(verdict, 'fail').map((test) => `${verdict.check}: ${test}`);
+  return verdict.status === 'green' ? tests : [verdict.check, ...tests];
 }
 
 export function summarizeVerdict(verdict: Verdict): work.VerdictSummary {

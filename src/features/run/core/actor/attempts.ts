@@ -24,6 +24,7 @@ import { toTipBaseline } from '../../verdict/core/tip-baseline.ts';
 import { agentPayload, baselinePayload, takePayload, vetPayload, workspacePayload } from '../payloads.ts';
 import {
   allowsEmptyChange,
+  hasEditsInWorkspace,
   hasSecret,
   isContender,
   isWaitingForTurn,
@@ -63,6 +64,8 @@ import { collectedTests, Reproductions } from './reproductions.ts';
 import { type Selection, withoutContenders } from './selection.ts';
 import { reproductionBase } from '../../agents/core/revisions.ts';
 import { isAssessed, isBackWithAuthor, isTryingCandidates } from '../../agents/core/turns.ts';
+
+const AWAITS_BASELINE = 'waits for the baseline checks';
 
 export class Attempts {
   readonly #state: RunState;
@@ -273,11 +276,25 @@ export class Attempts {
     else this.#abandon(ended, { status: 'cancelled', detail }, cost);
   }
 
-  /** Starts the activity that collects and screens the diff in the agent's workspace. */
+  /** Starts the activity that collects and screens the diff in the agent's workspace. Vetting follows, and needs the baseline. */
   take(task: WithWorkspace<ReadyTask | BusyTask>): void {
-    const taking = toTaking(task);
+    if (this.#state.active.baseline === null && lastAttempt(task).resumable !== true) {
+      return this.#state.putTask(toReady(task, { detail: AWAITS_BASELINE }));
+    }
+
+    const taking = toTaking(task.detail === AWAITS_BASELINE ? { ...task, detail: '' } : task);
     const payload = takePayload(this.#state.active, [...this.#state.tasks.values()], taking);
     this.#state.perform(taking, 'take', 'work.take', 'idempotent', payload);
+  }
+
+  /** Collects the diffs that have waited for the baseline. A draining run does so too, because their agents have finished. */
+  takeWaiting(): void {
+    const { baseline, cancelling } = this.#state.active;
+    if (baseline === null || cancelling) return;
+    for (const task of this.#state.tasks.values()) {
+      const isWaiting = task.state === 'ready' && task.detail === AWAITS_BASELINE;
+      if (isWaiting && hasEditsInWorkspace(task) && this.#state.isInSession(task)) this.take(task);
+    }
   }
 
   /**

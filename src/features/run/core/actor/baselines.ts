@@ -2,13 +2,16 @@
  * The part of the run's actor that maintains the baseline, the check results with which changes are compared. It runs the checks
  * on the base commit first. It runs them again ("remeasures") on the tip, the head of the run's branch, whenever the tip's
  * results are unknown.
+ *
+ * If the checks are known to work, the first baseline is deferred: it runs as a remeasurement, and agents start beside it.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityOutcome } from '../../../../core/ports/index.ts';
 import { tasksForFailingChecks } from '../../tasks/core/found-tasks.ts';
 import { describeOutcome } from '../outcomes.ts';
 import { baselinePayload } from '../payloads.ts';
-import { toTipBaseline } from '../../verdict/core/tip-baseline.ts';
+import { toIdle } from '../task-transitions.ts';
+import { gatedTasks, toTipBaseline } from '../../verdict/core/tip-baseline.ts';
 import { ERRORS_MAX, INTERRUPTIONS_MAX } from './bounds.ts';
 import type { RunState } from './run-state.ts';
 import type { Stopping } from './stopping.ts';
@@ -26,7 +29,10 @@ export class Baselines {
   }
 
   start(fence: number, key: 'baseline' | 'remeasure' = 'baseline'): void {
-    const payload = baselinePayload(this.#state.active, this.#state.now);
+    // Tasks that Skein finds itself come from the baseline's results.
+    const mayDefer =
+      key === 'baseline' && [...this.#state.tasks.values()].some(({ spec, state }) => spec.given && state === 'waiting');
+    const payload = { ...baselinePayload(this.#state.active, this.#state.now), ...(mayDefer && { mayDefer }) };
     // `reduces` lets an activity start even while a halt is draining the run. A remeasurement needs that, because landings wait
     // for it.
     const options = key === 'baseline' ? {} : ({ reduces: true } as const);
@@ -47,7 +53,7 @@ export class Baselines {
    */
   onBaseline(fence: number, outcome: ActivityOutcome<work.BaselineResult>): void {
     const run = this.#state.active;
-    if (outcome.status === 'done') return this.#store(outcome.value);
+    if (outcome.status === 'done') return outcome.value.isDeferred === true ? this.#defer() : this.#store(outcome.value);
     if (run.phase === 'draining') return this.#stopping.settle('stopped');
 
     const errorsMax = outcome.status === 'failed' && outcome.retryable ? ERRORS_MAX : 0;
@@ -56,6 +62,22 @@ export class Baselines {
 
     this.#state.putRun({ ...run, reason: 'baseline-failed', detail: describeOutcome(outcome) });
     this.#stopping.settle('finished');
+  }
+
+  #defer(): void {
+    const run = this.#state.active;
+    this.#state.putRun({ ...run, phase: run.phase === 'baseline' ? 'working' : run.phase });
+    this.remeasure(undefined);
+  }
+
+  /** If a check has become unusable after all, the tasks that have not begun wait as they would have without the deferral. */
+  #storeDeferred(baseline: work.BaselineResult, fence: number): void {
+    this.#state.putRun({ ...this.#state.active, remeasure: { state: 'done', fence } });
+    this.#store(baseline);
+    for (const id of gatedTasks(this.#state.active, this.#state.tasks.values())) {
+      const task = this.#state.task(id);
+      if (task.state === 'ready' && task.attempts.length === 0) this.#state.putTask(toIdle(task, 'waiting'));
+    }
   }
 
   #store({ red: failingOutput, ...baseline }: work.BaselineResult): void {
@@ -98,6 +120,7 @@ export class Baselines {
     // The tip moved while the checks ran, because a landing that a crash had interrupted has now completed. Measure the new tip.
     if (tip !== run.tip) return this.#state.putRun({ ...run, remeasure: { state: 'due', fence } });
 
+    if (outcome.status === 'done' && run.baseline === null) return this.#storeDeferred(outcome.value, fence);
     if (outcome.status === 'done') {
       this.#state.putRun({ ...run, tipBaseline: toTipBaseline(outcome.value), remeasure: { state: 'done', fence } });
       return this.#state.effects.audit({

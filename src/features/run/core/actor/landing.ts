@@ -19,7 +19,7 @@ import type { work } from '../../../../core/contracts/index.ts';
 import type { Json } from '../../../../core/kernel/index.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
 import type { ActivityOutcome } from '../../../../core/ports/index.ts';
-import { nextCheck, rejectionRiskEstimator } from '../../delivery/core/batches.ts';
+import { checkSlots, nextCheck, rejectionRiskEstimator } from '../../delivery/core/batches.ts';
 import { aloneField, newlyPassing, testsToLand, whyNotWithReproduction, withAssessment } from '../../delivery/core/assessment.ts';
 import { completionEvidence, taskEvidence } from '../../verdict/core/completion.ts';
 import { failureText } from '../../verdict/core/failure-text.ts';
@@ -70,6 +70,7 @@ import type { Reviews } from './reviews.ts';
 
 const MOVED_MAX = 5; // how often the run's branch may be moved outside Skein before the run stops
 const FLAKY_MAX = 20;
+const CHECK_STAGES: ReadonlySet<work.LandingEntry['stage']> = new Set(['checking', 'checked', 'landing']);
 const ALREADY_THERE: work.Violation = { rule: 'empty-change', detail: 'the change is already on the branch' };
 
 export class Landing {
@@ -95,6 +96,7 @@ export class Landing {
     this.#applyLocks();
     this.#decideHead();
     this.#applyLocks();
+    this.#promoteResolutions();
     this.#composeAndCheck();
   }
 
@@ -119,6 +121,25 @@ export class Landing {
       const withdrawn = this.#state.queuedTask(task.spec.id);
       const detail = `waits for ${holder.spec.id}, which resolves a conflict in the same files`;
       this.#state.putTask({ ...withdrawn, detail, landing: { ...withdrawn.landing, isParked: true } });
+    }
+  }
+
+  /**
+   * Moves each resolved conflict ahead of the changes whose check has not begun. It has waited once already, and keeps other tasks
+   * from its files until it lands.
+   */
+  #promoteResolutions(): void {
+    for (const { spec } of conflictedTasks(this.#state.tasks)) {
+      const queue = this.#state.queued();
+      const from = this.#state.queue.indexOf(spec.id);
+      if (queue[from]?.landing.stage !== 'waiting') continue;
+
+      const keepsPlace = ({ landing, conflict }: QueuedTask): boolean =>
+        conflict !== undefined || CHECK_STAGES.has(landing.stage);
+      const to = queue.slice(0, from).findLastIndex(keepsPlace) + 1;
+      if (to === from) continue;
+      this.#recompose(to);
+      this.#state.moveInQueue(from, to);
     }
   }
 
@@ -382,7 +403,7 @@ export class Landing {
    */
   #startChecks(): void {
     const run = this.#state.active;
-    let slots = run.spec.limits.checksMax - this.#state.runningChecks();
+    let slots = checkSlots(run.spec.limits, run.baseline) - this.#state.runningChecks();
     for (const probe of this.#state.probes.values()) if (probe.state === 'running') slots -= 1;
     if (slots <= 0 || this.#state.queue.length === 0) return;
 

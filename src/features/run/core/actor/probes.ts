@@ -27,11 +27,11 @@ export class Probes {
    * once all tasks have ended.
    */
   startNext(): void {
-    const { spec, phase, deadline } = this.#state.active;
+    const { spec, phase, deadline, baseline } = this.#state.active;
     const probes = [...this.#state.probes.values()];
     const remainingMs = deadline - this.#state.now;
     if (phase !== 'working' || remainingMs <= 0 || probes.some(({ state }) => state === 'running')) return;
-    if (this.#state.runningChecks() >= spec.limits.checksMax) return;
+    if (baseline === null || this.#state.runningChecks() >= spec.limits.checksMax) return;
 
     const waiting = (when: work.ProbeSpec['when']): work.ProbeRecord[] =>
       probes.filter((probe) => probe.state === 'waiting' && probe.spec.when === when);

@@ -50,6 +50,8 @@ export class RunState {
    * the budget.
    */
   startsAt: Millis = 0;
+  /** When the records were loaded. The time before that is not the run's, because no host was running. */
+  loadedAt: Millis = 0;
   #run: work.RunRecord | null = null;
   #tasks: Map<string, Task> = new Map();
   #probes: Map<string, work.ProbeRecord> = new Map();
@@ -235,6 +237,16 @@ export class RunState {
     const position = Math.max(0, ...this.queued().map(({ landing }) => landing.position)) + 1;
     this.#queue.push(task.spec.id);
     this.putTask(toQueued(task, newLandingEntry(position, attempt.fence, attempt.change!, attempt.base)));
+  }
+
+  /** Moves an entry to another index of the queue. The entries take over each other's stored positions. */
+  moveInQueue(from: number, to: number): void {
+    const positions = this.queued().map(({ landing }) => landing.position);
+    this.#queue.splice(to, 0, ...this.#queue.splice(from, 1));
+    for (const [at, task] of this.queued().entries()) {
+      const position = positions[at]!;
+      if (position !== task.landing.position) this.putTask({ ...task, landing: { ...task.landing, position } });
+    }
   }
 
   dequeue(id: string): void {

@@ -99,6 +99,7 @@ export class Scheduler {
       }
     }
 
+    this.#attempts.takeWaiting();
     this.#early.advance();
     const mayStart = run.phase === 'working' && this.#state.now >= this.#state.startsAt && this.#state.now < run.deadline;
     if (mayStart) this.#dispatch(run);
@@ -132,6 +133,7 @@ export class Scheduler {
 
       // A stop left the agent's edits in the workspace, so collect them instead of starting an attempt.
       if (hasEditsInWorkspace(task)) {
+        if (run.baseline === null) continue;
         this.#attempts.take(task);
         dispatch.free -= 1;
         continue;

@@ -7,7 +7,7 @@ import { system, work } from '../../../../core/contracts/index.ts';
 import { RateLimits, withPausesEnded } from '../../agents/core/rate-limits.ts';
 import { hashOfRequest } from '../../history/core/record-hash.ts';
 import { earlyAttempts, withRunningLanes } from '../lanes.ts';
-import { isActive, newProbe, newRun, newTask, taskOrderProblem } from '../records.ts';
+import { awaitsBaseline, isActive, newProbe, newRun, newTask, taskOrderProblem } from '../records.ts';
 import { toIdle } from '../task-transitions.ts';
 import { standingsField, withStandings } from '../../history/core/standings.ts';
 import { currentTipBaseline } from '../../verdict/core/tip-baseline.ts';
@@ -89,7 +89,7 @@ export class RunSessions {
       },
       // Work resumes at once, even if the previous stop is still cancelling activities. Those are retried when they report their
       // interruption.
-      phase: run.baseline === null ? 'baseline' : 'working',
+      phase: awaitsBaseline(run) ? 'baseline' : 'working',
       reason: '',
       detail: '',
       cancelling: false,
@@ -116,7 +116,7 @@ export class RunSessions {
     }
 
     // The baseline never completed, so start it again with the first fencing token of this session's range.
-    if (run.baseline === null && hadEnded) this.#baselines.start((sittings - 1) * BASELINE_FENCES_PER_SESSION + 1);
+    if (awaitsBaseline(run) && hadEnded) this.#baselines.start((sittings - 1) * BASELINE_FENCES_PER_SESSION + 1);
     // Run the checks on the head of the run's branch again in two cases:
     // - A check gave no usable result, and the user may have repaired it.
     // - `tipTree` is given. The run's record lacked it, so its baseline has not followed the landed changes either.

@@ -7,7 +7,8 @@ import type { ActivityOutcome } from '../../../../core/ports/index.ts';
 import { isAgentHalted } from '../../agents/core/halted-agents.ts';
 import { hashOfRecords } from '../../history/core/record-hash.ts';
 import { progressOf, withProgress, withRunningLanes } from '../lanes.ts';
-import { isActive, isReviewing, isWaitingForTurn, lastAttempt } from '../records.ts';
+import { awaitsBaseline, isActive, isReviewing, isWaitingForTurn, lastAttempt } from '../records.ts';
+import { withActivity } from '../time-spent.ts';
 import { activityKey, parseActivityKey, type RunState } from './run-state.ts';
 
 /** Stop reasons whose detail tells the user what to do. A later stop does not replace that detail. */
@@ -109,7 +110,8 @@ export class Stopping {
 
   /** Ends the session, and writes a checkpoint with the hash of all records to the ledger. */
   settle(phase: 'stopped' | 'finished'): void {
-    const run = { ...this.#state.active, phase, endedAt: this.#state.now, cancelling: false };
+    const { active, now, loadedAt } = this.#state;
+    const run = { ...active, phase, endedAt: now, cancelling: false, time: withActivity(active.time, null, now, loadedAt) };
     this.#state.putRun(run);
     this.#state.effects.timer('deadline', null);
     this.#state.effects.timer('again', null);
@@ -134,7 +136,7 @@ export class Stopping {
    */
   #cancellable(run: work.RunRecord): string[] {
     const keys = [...this.#state.tasks.values()].flatMap(withRunningLanes).flatMap((task) => cancellableKey(task) ?? []);
-    if (run.baseline === null) return ['baseline', ...keys];
+    if (awaitsBaseline(run)) return ['baseline', ...keys];
     return run.remeasure?.state === 'running' ? ['remeasure', ...keys] : keys;
   }
 }

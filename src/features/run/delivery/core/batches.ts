@@ -21,6 +21,14 @@ const RISK_UNKNOWN = 1 / 3;
 /** An agent's own rejection rate is smoothed with the run's overall rate, which counts as this many additional changes. */
 const RUN_WEIGHT = 2;
 
+/** Checks that mostly wait use at most a third of a core. */
+const WAITING_CHECKS_PER_SLOT = 3;
+
+/** How many changes may be checked at once. */
+export function checkSlots({ checksMax, checksAdapt }: work.Limits, baseline: work.BaselineResult | null): number {
+  return checksAdapt === true && baseline?.mostlyWaits === true ? WAITING_CHECKS_PER_SLOT * checksMax : checksMax;
+}
+
 /** The facts about one queue entry that batching needs. */
 export interface BatchEntry {
   /** A `composed` entry has been applied on top of the one before it, and is ready to be checked. */

@@ -230,15 +230,12 @@ class ProbeOutput {
   }
 }
 
-/** Runs the task's judge and the affected tests on a candidate change, before the full checks. */
+/** Runs a goal's judge and the affected tests on a candidate change, before the full checks. */
 export function vetActivity(deps: ProbeDependencies): ActivityFunction<work.VetPayload, work.VetResult> {
   return async (payload, io) => {
     const began = performance.now();
-    const hasJudge = payload.task.judge.length > 0;
-    // Running the affected tests early pays off only for slow test checks. It is skipped if the run regenerates derived files,
-    // because that happens later and the tests may depend on those files.
-    const slow = payload.regenerates === true ? [] : slowChecks(payload, await readVerdicts(io.blobs, payload.baseline));
-    if (!hasJudge && slow.length === 0) {
+    // The full checks are the only run of the tests for a change that no goal judges.
+    if (payload.task.judge.length === 0) {
       return {
         closed: [],
         more: 0,
@@ -248,13 +245,15 @@ export function vetActivity(deps: ProbeDependencies): ActivityFunction<work.VetP
         durationMs: Math.round(performance.now() - began),
       };
     }
+
+    // Running the affected tests early pays off only for slow test checks. It is skipped if the run regenerates derived files,
+    // because that happens later and the tests may depend on those files.
+    const slow = payload.regenerates === true ? [] : slowChecks(payload, await readVerdicts(io.blobs, payload.baseline));
     const outcome = await deps.checks.withCheckout(payload, 'vet', io, async (checkout, options, { failed, problem }) => {
-      // If the setup command `failed` or the dependencies have a `problem`, leave that for the full checks to report.
-      if (!hasJudge && (failed !== null || problem !== null)) return { ...NOT_JUDGED, testFiles: 0 };
       if (failed !== null) throw new ActivityError(failed.cause, { retryable: false });
-      const judged = hasJudge ? await judge(payload, deps, io, checkout, options) : NOT_JUDGED;
+      const judged = await judge(payload, deps, io, checkout, options);
       // If the judge rejects the change or finds that it fixes nothing, there is no need to run tests.
-      const isDecided = judged.violations.length > 0 || (hasJudge && judged.closed.length === 0);
+      const isDecided = judged.violations.length > 0 || judged.closed.length === 0;
       const tested =
         isDecided || problem !== null ? UNTESTED : await runAffectedTests(payload, slow, deps.checks, checkout, options, io);
       return { ...judged, violations: [...judged.violations, ...tested.violations], testFiles: tested.files };

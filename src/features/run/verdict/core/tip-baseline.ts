@@ -70,7 +70,7 @@ export function checksToImprove(run: work.RunRecord, task: work.TaskSpec): reado
  * `tasks` must be in scheduling order.
  */
 export function gatedTasks(run: work.RunRecord, tasks: Iterable<work.TaskRecord>): ReadonlySet<string> {
-  const { unusable } = currentTipBaseline(run);
+  const unusable = run.baseline === null ? [] : currentTipBaseline(run).unusable;
   const gated = new Set<string>();
   if (unusable.length === 0 || run.spec.allow?.includes('unusable-check') === true) return gated;
 

@@ -116,7 +116,7 @@ class Measurement {
   /** The hunks of the `doubted` files are tried although no test seems to run them. */
   async #tryFaults(doubted: ReadonlySet<string>): Promise<void> {
     const { checks, accepted, io } = this.#runs;
-    const options = { label: 'strength', isPrivate: this.#reproduction !== null };
+    const options = { label: 'strength', isPrivate: this.#reproduction !== null, mayOverlap: true };
     const limited = { ...io, exec: limitingEachProgram(io.exec, checks.options.eachAllowance ?? {}) };
     const specs = [...this.#suite.builds, ...this.#suite.tests].map(({ spec }) => spec);
     const needed = await withPrerequisites(specs, ({ kind }) => kind === 'tests', accepted.payload, io);

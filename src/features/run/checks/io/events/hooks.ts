@@ -30,12 +30,15 @@ export interface HookedCheck extends work.CheckSpec {
   readonly sharesSandbox?: boolean;
 }
 
-/** Calls `run` with the check's command, preceded by the hooks. `logs` has the events of each invocation of a runner. */
+/**
+ * Calls `run` with the check's command, preceded by the hooks. `logs` has the events of each invocation of a runner.
+ * `cpuMs` is the CPU time of the command, or null if its shell did not report that.
+ */
 export async function withRunnerHooks<Result>(
   spec: HookedCheck,
   temp: string,
   run: (command: string) => Promise<Result>,
-): Promise<{ result: Result; logs: string[] }> {
+): Promise<{ result: Result; logs: string[]; cpuMs: number | null }> {
   await mkdir(temp, { recursive: true });
   const scratch = await mkdtemp(join(await realpath(temp), 'hooks-'));
   try {
@@ -48,13 +51,22 @@ export async function withRunnerHooks<Result>(
       prelude += (await install(join(scratch, name), events, spec.mayStopEarly !== true)).replace(/;?\s*$/, '; ');
     }
     const script = join(scratch, 'hooks.sh');
-    await writeFile(script, prelude);
-    return { result: await run(`. ${singleQuoted(script)}; ${spec.command}`), logs: await readLogs(events) };
+    const times = join(scratch, 'times');
+    await writeFile(script, `${prelude}trap ${singleQuoted(`{ times >${singleQuoted(times)}; } 2>/dev/null || :`)} EXIT`);
+    const result = await run(`. ${singleQuoted(script)}; ${spec.command}`);
+    return { result, logs: await readLogs(events), cpuMs: sumTimes(await readRegularFile(times)) };
   } finally {
     // A program that a step leaves running still loads the hooks. They go with the checkout.
     const hasEnded = spec.step === undefined && spec.sharesSandbox !== true;
     if (hasEnded) await rm(scratch, { recursive: true, force: true }).catch(() => undefined);
   }
+}
+
+/** Adds up the output of the shell's `times`, which POSIX specifies as four values such as `0m1.25s`. */
+function sumTimes(text: string | null): number | null {
+  const values = [...(text ?? '').matchAll(/(\d+)m(\d+)[.,](\d+)s/g)];
+  const seconds = values.map(([, minutes, whole, fraction]) => 60 * Number(minutes) + Number(`${whole}.${fraction}`));
+  return values.length === 4 ? Math.round(1000 * seconds.reduce((sum, each) => sum + each)) : null;
 }
 
 /** Returns none unless all can be read, so that the check's text is used instead of a part of its results. */
