@@ -118,8 +118,9 @@ export class CheckRuns {
     await this.#repeatWhile(needsRerun);
 
     for (const { spec, verdict } of this.measured.results) {
-      if (findOldFlakes === undefined || verdict.status !== 'red' || !blames(verdict) || !mayBeFlaky(spec, verdict)) continue;
-      unstable.push(...(await findOldFlakes(verdict)));
+      // The search has been made for a failure that this run has cached.
+      const isSuspect = verdict.status === 'red' && !verdict.cached && blames(verdict) && mayBeFlaky(spec, verdict);
+      if (isSuspect && findOldFlakes !== undefined) unstable.push(...(await findOldFlakes(verdict)));
     }
     if (unstable.length > rules.unstable.length) await this.#repeatWhile(needsRerun);
 
