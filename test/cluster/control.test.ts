@@ -56,7 +56,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the control plane', { ti
     cluster.events.length = 0;
     const c = await cluster.open(definition, { node: 'c' });
     await until(() => /halt\/\d/.test(JSON.stringify(pauses(cluster))));
-    expect(JSON.stringify(pauses(cluster))).toContain('(halt/1 by'); // not its number in the node's own record
+    expect(JSON.stringify(pauses(cluster))).toContain('(halt/1)'); // not its number in the node's own record
     expect(await c.readiness()).toMatchObject({ status: 'not-ready', reasons: [expect.stringMatching(/halt/i)] });
     expect(started).toHaveLength(6);
     expect((await skein(cluster, ['halt', '--list', ...on(cluster, 'c')])).json.halts).toMatchObject([

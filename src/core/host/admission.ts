@@ -206,7 +206,7 @@ export class Admission {
     if (this.#options.halt === undefined) return null;
     const { state, record } = this.halts.state(this.scopes([]));
     if (state === 'RUNNING' || record === null || HALT_MODES[state].liftedBy !== 'thaw') return null;
-    return { reason: 'halted', detail: `${record.scope} is frozen by ${record.by}: no new work starts (${record.reason})` };
+    return { reason: 'halted', detail: `${record.scope} is frozen: no new work starts` };
   }
 
   /** The given scopes and this host's own, together with all their ancestors. */

@@ -44,6 +44,6 @@ describe('the halt record of one host', () => {
     records.complete();
     expect(records.epoch).toBe(3);
     expect(records.refusal(['host/a'], 'continuing', { until: LATER, epoch: 3 }, NOW)).toBeNull();
-    expect(records.refusal(['global'], 'continuing', { until: LATER, epoch: 3 }, NOW)?.detail).toContain('(halt/2 by');
+    expect(records.refusal(['global'], 'continuing', { until: LATER, epoch: 3 }, NOW)?.detail).toBe('global is HALTED (halt/2)');
   });
 });

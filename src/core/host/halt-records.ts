@@ -72,7 +72,10 @@ export class HaltRecords {
     return { state: worst?.state ?? 'RUNNING', record: worst };
   }
 
-  /** Why an effect in these scopes may not start now, or null. */
+  /**
+   * Why an effect in these scopes may not start now, or null. A program may pass a refusal on to its users, so the text has
+   * neither the halt's author nor its reason.
+   */
   refusal(
     scopes: readonly string[],
     phase: WorkPhase,
@@ -82,9 +85,7 @@ export class HaltRecords {
     const { state, record } = this.state(scopes);
     if (record === null && state !== 'RUNNING') return halted('the host has not read the halt record yet: try again shortly');
     if (record !== null && state !== 'RUNNING' && !HALT_MODES[state].allows.includes(phase)) {
-      return halted(
-        `${record.scope} is ${state} (${haltId(record.clusterEpoch ?? record.epoch)} by ${record.by})${record.reason === '' ? '' : `: ${record.reason}`}`,
-      );
+      return halted(`${record.scope} is ${state} (${haltId(record.clusterEpoch ?? record.epoch)})`);
     }
 
     if (lease === null) return halted('this host has no permission lease: waiting for one from the machine with the halt record');

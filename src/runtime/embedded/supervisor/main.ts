@@ -85,9 +85,9 @@ function halt(why: string = haltReason): number {
  * Applies a halt from the halt record. `whole` means that it covers all of this host's work. Returns the names of the executions
  * that are being killed. The watch passes them to `stillRunning` to learn when their process groups are gone.
  */
-function haltByRecord({ id, level, scope, by, reason, whole }: HaltNotice): string[] {
+function haltByRecord({ id, level, scope, whole }: HaltNotice): string[] {
   if (!abortsWork({ level })) return []; // at this level running work may finish, and the host itself starts nothing new
-  const why = `${id} (${level} ${scope}) by ${by}: ${reason}`;
+  const why = `${id} (${level} ${scope})`;
   // `withAncestors` adds the parent scopes, so a halt of `agent/a` also covers `agent/a/b`.
   const affected = [...executions.values()].filter(({ request }) => whole || withAncestors(request.scopes ?? []).includes(scope));
   const names = affected.map(describeExecution);
