@@ -8,7 +8,7 @@ const { agent, defineContract, fleet, Type } = (await import(
 
 const schema = Type.Object({ id: Type.String(), n: Type.Integer(), text: Type.String() });
 export const Process = defineContract('process', schema, { result: schema });
-const pipeline = agent('pipeline', { offers: [Process], concurrency: CONCURRENCY }, async (item, ctx) => {
+export const pipeline = agent('pipeline', { offers: [Process], concurrency: CONCURRENCY }, async (item, ctx) => {
   for (const name of STEPS) item = await ctx.step(name, () => step(item));
   return item;
 });

@@ -24,7 +24,7 @@ export function callHostsDirectly(): () => void {
 
 /** The call to the host of this store, or undefined if direct calls are off or the host is not open in this process. */
 export function findDirectCall(store: string): DirectCall | undefined {
-  return users.size === 0 ? undefined : hosts.get(resolve(store));
+  return users.size === 0 ? undefined : (hosts.get(store) ?? hosts.get(resolve(store)));
 }
 
 /** Offers the commands of the host of this store. Returns a function that withdraws them and ends the calls in flight. */
@@ -60,8 +60,8 @@ function copyAsJson(given: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value;
   if (Array.isArray(value)) return Array.from(value, (item) => copyAsJson(item) ?? null);
   const copy: Record<string, unknown> = {};
-  for (const [name, field] of Object.entries(value)) {
-    const copied = copyAsJson(field);
+  for (const name of Object.keys(value)) {
+    const copied = copyAsJson((value as Record<string, unknown>)[name]);
     if (copied !== undefined) setField(copy, name, copied);
   }
   return copy;

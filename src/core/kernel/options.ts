@@ -144,10 +144,15 @@ function shape(rules: OptionRules): OptionRule {
       const advice = near === null ? `the options are ${known.join(', ')}` : `did you mean "${near}"?`;
       return `unknown option ${describeValue(qualifiedName(unknown))}; ${advice}`;
     }
-    return firstProblem(Object.entries(rules), ([key, check]) => {
-      if (options[key] !== undefined) return check(options[key], qualifiedName(key));
-      return check.isRequired === true ? `${label(qualifiedName(key))} is required` : null;
-    });
+
+    for (const key of known) {
+      const check = rules[key]!;
+      const option = options[key];
+      if (option === undefined && check.isRequired === true) return `${label(qualifiedName(key))} is required`;
+      const problem = option === undefined ? null : check(option, qualifiedName(key));
+      if (problem !== null) return problem;
+    }
+    return null;
   };
 }
 

@@ -21,13 +21,15 @@ import { USER_TOKEN_ROUTES } from './user-tokens/routes.ts';
 /** How often the credentials of an open request, such as a stream, are checked again. */
 const RECHECK_MS = 30_000;
 const ANONYMOUS: Person = { name: 'anonymous', roles: [], how: 'token' };
-const HEADERS = {
-  'Content-Security-Policy': PAGE_POLICY,
-  'X-Content-Type-Options': 'nosniff',
-  'Referrer-Policy': 'no-referrer',
-  'Cross-Origin-Opener-Policy': 'same-origin',
-  'Cache-Control': 'no-store',
-};
+const HEADERS = new Map(
+  Object.entries({
+    'Content-Security-Policy': PAGE_POLICY,
+    'X-Content-Type-Options': 'nosniff',
+    'Referrer-Policy': 'no-referrer',
+    'Cross-Origin-Opener-Policy': 'same-origin',
+    'Cache-Control': 'no-store',
+  }),
+);
 
 /**
  * What a `Mount` (below) receives in order to add its routes. Those routes run behind the authentication middleware of
@@ -77,15 +79,12 @@ export async function createApp(context: ApiContext, options: AppOptions): Promi
     },
     lifetime: (http) => requestLifetime(http, access),
   };
-  app.use((http, next) => {
-    for (const [name, value] of Object.entries(HEADERS)) http.env.outgoing.setHeader(name, value);
-    return next();
-  });
-  app.use(access.checkTransport);
   const serving: Serving = { ...options, context, snapshots: new Snapshots(), toProblem: toProblemDetails };
   // A request with a user token never reaches the routes below, whatever is added to them.
   const userApp = createUserApp({ ...serving, toProblem: toUserProblem });
   app.use(async (http, next) => {
+    http.env.outgoing.setHeaders(HEADERS);
+    access.checkTransport(http);
     if (http.req.method === 'OPTIONS' && http.env.outgoing.hasHeader('Access-Control-Allow-Origin')) return http.body(null, 204);
     return userTokenOf(http.env.incoming) === null ? next() : userApp.fetch(http.req.raw, http.env);
   });

@@ -1,6 +1,5 @@
 /** The parameter schemas and request helpers shared by the routes that talk to a running fleet. */
 import { randomUUID } from 'node:crypto';
-import { withTimeLimit } from '../../features/fleet/client/abort.ts';
 import type { FleetConnection } from '../../features/fleet/client/connection.ts';
 import { remoteAccess } from '../../features/fleet/client/remote-access.ts';
 import { ResultWaiters } from '../../features/fleet/client/results.ts';
@@ -53,13 +52,11 @@ export function askFleet<Op extends keyof FleetRequests>(
   request: FleetRequest<Op>,
   signal: AbortSignal,
 ): Promise<FleetResult<Op>> {
-  const what = `the fleet ${fleet.fleet.name} has not answered within ${REQUEST_TIMEOUT_MS / 1000} s; the request may still take effect`;
-  return withTimeLimit(
-    REQUEST_TIMEOUT_MS,
-    () => new TimeoutError(what),
-    signal,
-    (limited) => fleet.request<Op>(request, limited),
-  );
+  const reason = (): Error =>
+    new TimeoutError(
+      `the fleet ${fleet.fleet.name} has not answered within ${REQUEST_TIMEOUT_MS / 1000} s; the request may still take effect`,
+    );
+  return fleet.request<Op>(request, signal, { ms: REQUEST_TIMEOUT_MS, reason });
 }
 
 /** The low-level interface for looking up and signalling the fleet's messages, with the timeout of `askFleet`. */

@@ -11,11 +11,11 @@ import { ApiError } from './errors.ts';
 
 export interface HttpEnv {
   readonly Bindings: HttpBindings;
+  readonly Variables: { body?: Promise<string> };
 }
 export type Http = Context<HttpEnv>;
 
 const BODY_BYTES_MAX = 1024 * 1024;
-const bodies = new WeakMap<Http, Promise<string>>();
 const checkers = new WeakMap<TSchema, { Check(value: unknown): boolean }>();
 const UTF8 = new TextDecoder('utf-8', { fatal: true });
 
@@ -53,11 +53,12 @@ export function readQuery(http: Http, schema: TObject | undefined): unknown {
 /** Reads and validates the path parameters or the headers that the schema names. */
 export function readFields(schema: TObject | undefined, what: string, read: (name: string) => string | undefined): unknown {
   if (schema === undefined) return undefined;
-  const entries = Object.entries<Shape>(schema.properties).flatMap(([name, field]) => {
+  const fields: Record<string, unknown> = {};
+  for (const [name, field] of Object.entries<Shape>(schema.properties)) {
     const text = read(name);
-    return text === undefined ? [] : [[name, coerce(field, text)]];
-  });
-  return validated(schema, Object.fromEntries(entries), what);
+    if (text !== undefined) fields[name] = coerce(field, text);
+  }
+  return validated(schema, fields, what);
 }
 
 /** The media type of a `Content-Type` header, in lower case and without parameters. */
@@ -70,8 +71,9 @@ export function mediaType(header: string | undefined): string {
  * route.
  */
 export function readBody(http: Http, bytesMax = BODY_BYTES_MAX): Promise<string> {
-  if (!bodies.has(http)) bodies.set(http, receiveBody(http, bytesMax));
-  return bodies.get(http)!;
+  const body = http.get('body') ?? receiveBody(http, bytesMax);
+  http.set('body', body);
+  return body;
 }
 
 async function receiveBody(http: Http, bytesMax: number): Promise<string> {

@@ -1,13 +1,33 @@
 /** Lets a caller stop waiting for a promise when an `AbortSignal` fires. The work behind the promise is not cancelled. */
 
-/** Settles like `work`, or rejects with the reason of `signal` once that is aborted. */
-export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
-  if (signal === undefined) return work;
+export interface TimeLimit {
+  readonly ms: number;
+  /** Creates the error with which the wait ends. */
+  readonly reason: () => Error;
+}
+
+/** Settles like `work`. Rejects instead with the reason of `signal` once that is aborted, or with that of `limit` once it has passed. */
+export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefined, limit?: TimeLimit): Promise<T> {
+  if (signal === undefined && limit === undefined) return work;
   return new Promise((resolve, reject) => {
-    const abort = (): void => reject(signal.reason);
-    if (signal.aborted) abort();
-    signal.addEventListener('abort', abort);
-    void work.then(resolve, reject).finally(() => signal.removeEventListener('abort', abort));
+    const stopWatching = (): void => {
+      clearTimeout(timer);
+      signal?.removeEventListener('abort', abort);
+    };
+    const fail = (error: unknown): void => {
+      stopWatching();
+      reject(error);
+    };
+    const succeed = (value: T): void => {
+      stopWatching();
+      resolve(value);
+    };
+    const abort = (): void => fail(signal?.reason);
+    const timer = limit && setTimeout(() => fail(limit.reason()), limit.ms);
+
+    if (signal?.aborted === true) abort();
+    else signal?.addEventListener('abort', abort);
+    work.then(succeed, fail);
   });
 }
 

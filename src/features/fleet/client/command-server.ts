@@ -3,11 +3,12 @@
  * final answer, and the request's `token` identifies the repeats, so that they take effect only once.
  */
 import { CancelledError, InvalidOptionError, type Json, SkeinError } from '../../../core/kernel/index.ts';
+import type { Contract } from '../../../core/protocol/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
 import type { Memory } from '../../memory/index.ts';
 import { findRecipient, signalSender } from '../engine/client/chosen-ids.ts';
 import { ANSWER_PREFIX } from '../engine/core/index.ts';
-import type { Flow, OnBehalf, Receipt, RetryOptions } from '../engine/index.ts';
+import type { Flow, OnBehalf, Receipt, RetryOptions, SendOptions } from '../engine/index.ts';
 import type { MessageAccess } from '../engine/client/message-access.ts';
 import { pickDeliveryOptions } from '../engine/client/send-options.ts';
 import { decodeValue } from '../engine/storage/values.ts';
@@ -60,6 +61,9 @@ interface ServedFlow extends Pick<Flow, 'host' | 'status' | 'approvals' | 'send'
   readonly schedules: ScheduleStore;
 }
 
+type OtherRequests = Omit<FleetRequests, 'send' | 'result'>;
+type OtherRequest = FleetRequest & { readonly op: keyof OtherRequests };
+
 export class CommandServer {
   readonly #definition: FleetDefinition;
   readonly #callee: Callee;
@@ -97,40 +101,48 @@ export class CommandServer {
     this.#outputLog = log;
   }
 
-  async answer(request: ControlRequest): Promise<ControlAnswer> {
-    const timedOut = Promise.withResolvers<FleetAnswer>();
-    let ended = null as AbortController | null; // created on demand, because few requests need it and it is costly
-    let isAnswered = false;
-    const timer = setTimeout(() => timedOut.resolve({ pending: true }), ANSWER_MS);
-    const work = async (): Promise<FleetAnswer> => {
-      const fleetRequest = (await socketRequest(this.#directory, request)) as FleetRequest;
-      return {
-        value:
-          (await this.#perform(fleetRequest, () =>
-            isAnswered ? AbortSignal.abort(REQUEST_ENDED) : (ended = new AbortController()).signal,
-          )) ?? null,
+  answer(request: ControlRequest): Promise<ControlAnswer> {
+    return new Promise((resolve) => {
+      let waiting: AbortController | undefined; // created on demand, because few requests need it and it is costly
+      let hasTimedOut = false;
+      const untilTimeout = (): AbortSignal =>
+        hasTimedOut ? AbortSignal.abort(REQUEST_ENDED) : (waiting ??= new AbortController()).signal;
+      const timer = setTimeout(() => {
+        hasTimedOut = true;
+        reply({ pending: true });
+        waiting?.abort(REQUEST_ENDED);
+      }, ANSWER_MS);
+      const reply = (answer: FleetAnswer): void => {
+        clearTimeout(timer);
+        resolve({ ok: true, ...answer });
       };
-    };
-    const answer = await Promise.race([work().catch((error: unknown) => ({ error: encodeError(error) })), timedOut.promise]);
-    clearTimeout(timer);
-    isAnswered = true;
-    ended?.abort(REQUEST_ENDED);
-    return { ok: true, ...answer };
+
+      this.#perform(request, untilTimeout).then(
+        (value) => reply({ value: value ?? null }),
+        (error: unknown) => reply({ error: encodeError(error) }),
+      );
+    });
   }
 
-  async #perform(request: FleetRequest, untilAnswered: () => AbortSignal): Promise<unknown> {
+  async #perform(received: ControlRequest, untilTimeout: () => AbortSignal): Promise<unknown> {
+    const request = (await socketRequest(this.#directory, received)) as FleetRequest;
     const flow = await this.#flow;
+    // Every message over HTTP makes these two requests, so they do not pay for building the table of all others.
+    if (request.op === 'send') return await this.#send(flow, request);
+    if (request.op === 'result') return await flow.result(request.id, { signal: untilTimeout() });
+    return await this.#performOther(flow, request, untilTimeout);
+  }
+
+  #performOther(flow: ServedFlow, request: OtherRequest, untilTimeout: () => AbortSignal): Promise<unknown> {
     const log = this.#outputLog;
-    const handlers: AsyncHandlers<FleetRequests> = {
+    const handlers: AsyncHandlers<OtherRequests> = {
       describe: () => this.#summary(),
       message: async (asked) => (await this.#messages).answer(asked),
       contracts: () => listContracts(this.#definition),
       results: ({ ids, wait }) => endedResults(flow, ids, wait),
       status: () => flow.status(),
       approvals: async () => (await flow.approvals()).map(({ id, reason, correlation }) => ({ id, reason, correlation })),
-      send: (asked) => this.#send(flow, asked),
       bid: (asked) => bidForCall(this.#callee, asked),
-      result: ({ id }) => flow.result(id, { signal: untilAnswered() }),
       answer: async (asked) =>
         (await import('../mesh/gather/person-answers.ts')).deliverAnswer(this.#definition.agents, flow.access, asked),
       signal: (asked) => {
@@ -166,14 +178,14 @@ export class CommandServer {
       gather: (asked) => this.#mesh.answer(asked),
       assignment: ({ key }) => this.#mesh.assignment(key),
       translation: (asked) => this.#mesh.translation(asked),
-      delegate: (asked) => unlessAborted(this.#mesh.answer(asked), untilAnswered()),
+      delegate: (asked) => unlessAborted(this.#mesh.answer(asked), untilTimeout()),
       'mesh-routing': (asked) => this.#mesh.answer(asked),
-      'stage-delegate': (asked) => unlessAborted(this.#mesh.answer(asked), untilAnswered()),
-      'user-delegate': (asked) => unlessAborted(this.#mesh.answer(asked), untilAnswered()),
+      'stage-delegate': (asked) => unlessAborted(this.#mesh.answer(asked), untilTimeout()),
+      'user-delegate': (asked) => unlessAborted(this.#mesh.answer(asked), untilTimeout()),
       ...flagHandlers(this.#definition.flags, this.#flags),
-      ...scheduleHandlers(this.#definition, flow.schedules, untilAnswered),
+      ...scheduleHandlers(this.#definition, flow.schedules, untilTimeout),
     };
-    return dispatchRequest<FleetRequests, keyof FleetRequests>(request.op, request, handlers, () => {
+    return dispatchRequest<OtherRequests, keyof OtherRequests>(request.op, request, handlers, () => {
       throw new SkeinError('unsupported', 'the fleet runs a version of Skein that does not support this request');
     });
   }
@@ -213,8 +225,14 @@ export class CommandServer {
     // client's.
     const { type, data, key, id, person, user, isUserFixed, caller, cause, traceparent = '', tracestate } = request;
     const { name, inputs, offers, agents } = this.#definition;
-    const commands = isUserFixed === true ? [] : findShardSupport(agents).flatMap((shard) => shard.commands);
-    const contract = [...inputs, ...offers, ...commands].find((one) => one.type === type);
+    const hasType = (contract: Contract): boolean => contract.type === type;
+    const findCommand = (): Contract | undefined =>
+      isUserFixed === true
+        ? undefined
+        : findShardSupport(agents)
+            .flatMap((shard) => shard.commands)
+            .find(hasType);
+    const contract = inputs.find(hasType) ?? offers.find(hasType) ?? findCommand();
     if (contract === undefined) {
       throw new InvalidOptionError(
         `${type} is not an input of the fleet ${name}, which accepts ${this.#summary().accepts.join(', ')}`,
@@ -225,20 +243,20 @@ export class CommandServer {
     // - A message with an `id`, or with a value in its contract's idempotency field, is deduplicated by that and gets no key.
     // - Any other message gets the client's `defaultKey`, or else the request's token.
     const hasOwnKey = contract.idempotencyField !== null && Object.hasOwn(Object(data) as object, contract.idempotencyField);
-    const options = {
+    const options: SendOptions = {
       id,
-      ...pickDeliveryOptions(request),
+      key: key ?? (hasOwnKey || id !== undefined ? undefined : (request.defaultKey ?? token)),
       traceparent,
       tracestate,
       person,
       caller,
       cause,
       isUserFixed,
+      onConflict: 'first', // the receipt reports a conflict, and the client decides whether that is an error
+      ...pickDeliveryOptions(request),
       ...(user !== undefined && { user }),
     };
-    const sendOptions = { ...options, key: key ?? (hasOwnKey || id !== undefined ? undefined : (request.defaultKey ?? token)) };
-    // The receipt reports a conflict, and the client decides whether that is an error.
-    return flow.send(contract, data, { ...sendOptions, onConflict: 'first' });
+    return flow.send(contract, data, options);
   }
 }
 

@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ClosedError, InvalidOptionError, SkeinError } from '../../../core/kernel/index.ts';
 import { findDirectCall } from '../../../platform/direct-commands.ts';
-import { unlessAborted } from './abort.ts';
+import { type TimeLimit, unlessAborted } from './abort.ts';
 import { readRecord, recordPath, recordPaths } from '../cluster/node-record.ts';
 import { partitionDirectory } from '../names.ts';
 import type { PartitionReply } from '../partition/requests.ts';
@@ -98,17 +98,21 @@ export class FleetConnection {
   }
 
   /**
-   * Sends a request. Rejects with the fleet's error, with the reason of `signal`, or with `ClosedError` if the fleet stays
-   * unreachable.
+   * Sends a request. Rejects with the fleet's error, with the reason of `signal` or `limit`, or with `ClosedError` if the
+   * fleet stays unreachable.
    */
-  async request<Op extends keyof FleetRequests>(request: FleetRequest<Op>, signal?: AbortSignal): Promise<FleetResult<Op>> {
-    const outcome = await this.outcome(request, signal);
+  async request<Op extends keyof FleetRequests>(
+    request: FleetRequest<Op>,
+    signal?: AbortSignal,
+    limit?: TimeLimit,
+  ): Promise<FleetResult<Op>> {
+    const outcome = await this.outcome(request, signal, limit);
     if ('error' in outcome) throw decodeError(outcome.error);
     return outcome.value as FleetResult<Op>;
   }
 
   /** Like `request`, but returns the fleet's error instead of rejecting with it. */
-  async outcome(request: FleetRequest, signal?: AbortSignal): Promise<PartitionReply> {
+  async outcome(request: FleetRequest, signal?: AbortSignal, limit?: TimeLimit): Promise<PartitionReply> {
     // Choose the concurrency limit by how long the request may block:
     // - `streams` for a read of streams, which has a `poll` field.
     // - `waiting` for a request with `wait` set, or with one of the listed operations. A mesh request names its operation in
@@ -120,15 +124,22 @@ export class FleetConnection {
         ? request.wait
         : ['result', 'read', 'act', 'forget-user', 'export-user', 'memory'].includes('do' in request ? request.do : request.op);
     const kind = 'poll' in request ? 'streams' : isLongPoll ? 'waiting' : request.op === 'check-token' ? 'tokens' : 'quick';
-    // A check whose client has left while it was queued is dropped, so that abandoned ones cannot pile up.
-    const exchange = (): Promise<FleetAnswer | string> =>
-      kind === 'tokens' && signal?.aborted === true ? Promise.reject(signal.reason) : this.#exchange(request);
-    for (let lastAnswerAt = Date.now(); ;) {
+    const deadline = performance.now() + (limit?.ms ?? Infinity);
+    const throwIfEnded = (): void => {
       signal?.throwIfAborted();
-      const answer = await unlessAborted(
-        this.isDirect && kind !== 'tokens' ? exchange() : this.#slots[kind].run(exchange),
-        signal,
-      );
+      if (limit !== undefined && performance.now() >= deadline) throw limit.reason();
+    };
+    const exchange = (): Promise<FleetAnswer | string> => {
+      // A check whose client has left while it was queued is dropped, so that abandoned ones cannot pile up.
+      if (kind === 'tokens') throwIfEnded();
+      return this.#exchange(request);
+    };
+
+    for (let lastAnswerAt = Date.now(); ;) {
+      throwIfEnded();
+      const answering = this.isDirect && kind !== 'tokens' ? exchange() : this.#slots[kind].run(exchange);
+      const timeLeft = limit && { ms: Math.ceil(deadline - performance.now()), reason: limit.reason };
+      const answer = await unlessAborted(answering, signal, timeLeft);
       if (typeof answer !== 'string' && 'error' in answer && answer.error.code === 'busy' && this.fleet.node !== undefined) {
         // The node is busy because its database is restarting or failing over. Keep retrying until `reconnectMs` has passed.
         if (Date.now() - lastAnswerAt >= this.#reconnectMs) throw decodeError(answer.error);

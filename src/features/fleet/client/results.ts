@@ -6,7 +6,7 @@ import { setMaxListeners } from 'node:events';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import type { Flow } from '../engine/index.ts';
 import type { MessageAccess } from '../engine/client/message-access.ts';
-import { REQUEST_ENDED, withTimeLimit } from './abort.ts';
+import { REQUEST_ENDED } from './abort.ts';
 import type { FleetConnection } from './connection.ts';
 import { takeBatch, isTransientPartitionError, type PartitionReply } from '../partition/requests.ts';
 import { decodeError, encodeError } from './wire.ts';
@@ -82,12 +82,7 @@ export class ResultWaiters {
 
   async #awaitAlone(id: string, waitMs: number, signal: AbortSignal): Promise<PartitionReply | null> {
     try {
-      return await withTimeLimit(
-        waitMs,
-        () => REQUEST_ENDED,
-        signal,
-        (limited) => this.#connection.outcome({ op: 'result', id }, limited),
-      );
+      return await this.#connection.outcome({ op: 'result', id }, signal, { ms: waitMs, reason: () => REQUEST_ENDED });
     } catch (error) {
       if (error === REQUEST_ENDED || signal.aborted) return null;
       throw error;

@@ -23,3 +23,16 @@ it('logs every decision of a short burst, but only a sample of a flood', () => {
   vi.advanceTimersByTime(1000);
   expect(logged(1)).toBe(16);
 });
+
+it('logs at most 64 routine decisions a second, however small they are', () => {
+  vi.useFakeTimers({ now: 0 });
+  onTestFinished(() => {
+    vi.useRealTimers();
+  });
+  const files = new PolicyFiles(temporaryDirectory('policy'));
+  for (let i = 0; i < 500; i++) {
+    files.recordDecision({ input: i }, true);
+    vi.advanceTimersByTime(1);
+  }
+  expect(files.decided).toBe(64);
+});

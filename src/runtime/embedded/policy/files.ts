@@ -37,8 +37,8 @@ const DECISIONS_BYTES_MAX = 16 << 20; // about 20,000 decisions; beyond it, the 
 const DECISIONS_DRAFT = /^decisions\.jsonl\.(?:new|\d+\.part)$/;
 const LOCK_MS = 30_000;
 const DECISIONS_WAIT_MS = 20;
-const ROUTINE_PER_BATCH_MAX = 16; // routine decisions kept per batch, so that under load the log covers 30 s rather than 2 s
-const ROUTINE_CHARS_PER_SECOND_MAX = ROUTINE_PER_BATCH_MAX * DECISION_CHARS_MAX; // so that the log covers 16 s of large ones
+const ROUTINE_PER_SECOND_MAX = 64; // so that under load the log covers five minutes
+const ROUTINE_CHARS_PER_SECOND_MAX = 16 * DECISION_CHARS_MAX; // so that the log covers 16 s of large ones
 /** Decisions not yet written, by log path. Module-level, because hosts in one process may share a state directory. */
 const unwrittenDecisions = new Map<string, string[]>();
 
@@ -170,7 +170,7 @@ export class PolicyFiles {
   readonly home: string;
   readonly #folder: string;
   readonly #recordsDecisions: boolean;
-  #routine = { second: 0, chars: 0 };
+  #routine = { second: 0, count: 0, chars: 0 };
 
   /** `home` is the state directory. Pass false for `recordsDecisions` if the inputs of decisions are secret. */
   constructor(home: string, recordsDecisions = true) {
@@ -273,14 +273,18 @@ export class PolicyFiles {
    * Decisions marked `isRoutine` are only sampled, so that a flood of them cannot push the other decisions out of the log.
    */
   recordDecision(decision: unknown, isRoutine = false): void {
-    const lines = unwrittenDecisions.get(this.#decisionsPath);
     const second = Math.floor(Date.now() / 1000);
-    if (second !== this.#routine.second) this.#routine = { second, chars: 0 };
-    const isFlood = (lines?.length ?? 0) >= ROUTINE_PER_BATCH_MAX || this.#routine.chars >= ROUTINE_CHARS_PER_SECOND_MAX;
+    if (second !== this.#routine.second) this.#routine = { second, count: 0, chars: 0 };
+    const isFlood = this.#routine.count >= ROUTINE_PER_SECOND_MAX || this.#routine.chars >= ROUTINE_CHARS_PER_SECOND_MAX;
     if (!this.#recordsDecisions || (isRoutine && isFlood)) return;
     const line = toVersionedJson(decision);
     if (line.length > DECISION_CHARS_MAX) return;
-    if (isRoutine) this.#routine.chars += line.length;
+    if (isRoutine) {
+      this.#routine.count += 1;
+      this.#routine.chars += line.length;
+    }
+
+    const lines = unwrittenDecisions.get(this.#decisionsPath);
     if (lines !== undefined) return void lines.push(line);
     mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
     unwrittenDecisions.set(this.#decisionsPath, [line]);

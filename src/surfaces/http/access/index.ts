@@ -5,7 +5,7 @@
 import type { IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
 import { userInfo } from 'node:os';
-import type { Hono, MiddlewareHandler } from 'hono';
+import type { Hono } from 'hono';
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import { type GuardOptions, isLoopback } from '../../../platform/index.ts';
 import { hasToken } from '../../shared/token.ts';
@@ -40,7 +40,7 @@ export interface Access {
   /** The origins whose pages may make requests with a user token. */
   readonly origins: readonly string[];
   /** Refuses requests from other machines in plain HTTP. It runs before all routes. */
-  readonly checkTransport: MiddlewareHandler<HttpEnv>;
+  checkTransport(http: Http): void;
   /** Adds the routes for signing in. */
   install(app: Hono<HttpEnv>): void;
   /** The person behind a request, or null without valid credentials. It is called again periodically while a stream is open. */
@@ -93,8 +93,8 @@ export async function openAccess(options: AccessOptions): Promise<Access> {
             : undefined,
     },
     origins: settings.origins,
-    async checkTransport(http, next) {
-      if (publicUrl !== null || isLoopback(http.env.incoming.socket.remoteAddress ?? '')) return next();
+    checkTransport(http) {
+      if (publicUrl !== null || isLoopback(http.env.incoming.socket.remoteAddress ?? '')) return;
       throw new ApiError(403, 'remote-access', 'this server does not answer other machines in plain HTTP', { next: NEEDS_TLS });
     },
     install(app) {

@@ -166,7 +166,7 @@ export const DELIVERY_NAMES = Object.keys(START_RULES) as readonly (keyof Delive
 /** The delivery options among the fields of a request from another process. `send` and `start` validate them. */
 export function pickDeliveryOptions(request: DeliveryOptions): DeliveryOptions {
   const options: Record<string, unknown> = {};
-  for (const name of DELIVERY_NAMES) options[name] = request[name];
+  for (const name of DELIVERY_NAMES) if (request[name] !== undefined) options[name] = request[name];
   return options;
 }
 

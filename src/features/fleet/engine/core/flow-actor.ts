@@ -153,6 +153,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
   readonly #expiry: Expiry;
   readonly #replacements: StateReplacements;
   readonly #origins = new Origins();
+  readonly #queries: FlowQueries;
 
   constructor(options: FlowActorOptions) {
     const problems = findPlanProblems(options);
@@ -164,6 +165,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     this.#erasure = new Erasure(this.#work, this.#runs.breakers);
     this.#expiry = new Expiry(this.#work, this.#runs.states);
     this.#replacements = new StateReplacements(this.#work, this.#runs.states);
+    this.#queries = this.#createQueries();
     const publicContracts = [flow.TakeIntent, flow.TakeAnyIntent, flow.LookIntent, flow.ApproveIntent];
     const commands = options.partition === undefined ? COMMANDS : [...COMMANDS, ...PARTITION_COMMANDS];
     this.contracts = [...publicContracts, ...commands, ...this.#work.contracts.values()];
@@ -303,8 +305,13 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
   }
 
   query<Name extends keyof FlowQueries>(question: QuestionOf<FlowQueries, Name>): AnswerTo<FlowQueries, Name> {
+    // A node of a later release takes an empty answer to mean that this one does not know the query.
+    return dispatchQuery<FlowQueries, Name>(question.ask, question, this.#queries, () => undefined);
+  }
+
+  #createQueries(): FlowQueries {
     const { lines, items, counters, approvals, archive, partition } = this.#work;
-    const handlers: FlowQueries = {
+    return {
       capacity: () => {
         if (partition !== undefined && (partition.isBacklogged || partition.streams.isCongested())) return 0;
         return Math.min(
@@ -342,9 +349,6 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
           outputs: archive.range,
         }),
     };
-
-    // A node of a later release takes an empty answer to mean that this one does not know the query.
-    return dispatchQuery<FlowQueries, Name>(question.ask, question, handlers, () => undefined);
   }
 
   #report(report: Report | OutputRelease, context: Context, out: ColdEffects): void {

@@ -307,6 +307,7 @@ export class FlowActivities {
       };
 
       const flow: FlowServices = {
+        ...services,
         plan,
         blobs: this.#blobsFor(payload.message.user, io.signal),
         link,
@@ -324,7 +325,6 @@ export class FlowActivities {
         keep: (handler) => this.#keepInMemory(key, handler, listener!),
         describeReservation: (id) => askFlow(this.#port, { ask: 'call-reservation', key, id }),
         readAdmission: (at) => askFlow(this.#port, { ask: 'admission', key, at }),
-        ...services,
         ...(payload.payers && !isSystemAgent(plan.name) && this.#payersServices(plan, payload, hooks)),
       };
 

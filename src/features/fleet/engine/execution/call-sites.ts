@@ -7,6 +7,9 @@ const FRAMES_MAX = 64;
 
 type AnyFunction = (...args: never[]) => unknown;
 
+/** Set until a handler's first `await`. Its root is not on the asynchronous stack then, so reading that would be wasted. */
+let isHandlerStarting = false;
+
 /** Calls a handler, so that the asynchronous stack of its operations ends in a known frame. */
 export async function skeinHandlerRoot(
   handler: () => unknown,
@@ -14,9 +17,19 @@ export async function skeinHandlerRoot(
   onError: (error: unknown) => void,
 ): Promise<void> {
   try {
-    onValue(await handler());
+    onValue(await startHandler(handler));
   } catch (error) {
     onError(error);
+  }
+}
+
+function startHandler(handler: () => unknown): unknown {
+  const wasStarting = isHandlerStarting;
+  isHandlerStarting = true;
+  try {
+    return handler();
+  } finally {
+    isHandlerStarting = wasStarting;
   }
 }
 
@@ -30,6 +43,8 @@ export async function skeinPartRoot(run: () => unknown): Promise<unknown> {
  * innermost outwards, such as `2.0`. Returns null if the asynchronous stack does not reach the handler's root.
  */
 export function currentBranch(): string | null {
+  if (isHandlerStarting) return null;
+
   const indexes: number[] = [];
   for (const site of callSites(currentBranch, FRAMES_MAX)) {
     if (!site.isAsync()) continue;

@@ -273,9 +273,11 @@ export class Budgets {
       this.#mayHaveFreedBudget = true;
     }
     if (!this.#limits.has(agent) || this.#metered.has(agent)) return false;
-    return [agent, WHOLE].some(
-      (accountName) => this.#accounts.get(accountName)?.exhausted === true || this.#isBlockedClusterWide(accountName, now, out),
-    );
+    return this.#isExhausted(agent, now, out) || this.#isExhausted(WHOLE, now, out);
+  }
+
+  #isExhausted(accountName: string, now: Millis, out: Effects): boolean {
+    return this.#accounts.get(accountName)?.exhausted === true || this.#isBlockedClusterWide(accountName, now, out);
   }
 
   /** Whether an operation of an item may start. If so, `reserve` is reserved until `release` is called. */
