@@ -1,8 +1,10 @@
 /**
  * A durable pipeline of three steps on Skein and on four peers, all with fsync on. Each round gives every system a fresh directory
  * and server. CPU time and memory include the server. Needs Linux, `npm ci --ignore-scripts` in bench/peers, `redis-server` on PATH
- * and PostgreSQL. `SYSTEMS=Skein,BullMQ` selects some of them, and `ROWS` only one group of rows: `http`, `sustained`,
- * `large`, `written` or `idle`.
+ * and PostgreSQL.
+ *
+ * `ROWS` selects groups of rows from `GROUPS`, `SYSTEMS` selects peers, and `ROUNDS` sets the number of rounds. For example:
+ * `ROWS=sustained-http SYSTEMS=Restate npm run bench -- peers`.
  */
 import { compiled } from '../tools/bench/command.ts';
 import { median } from '../tools/bench/figures.ts';
@@ -13,12 +15,18 @@ import { startPostgres, startRedis, startRestate, startSkein } from './peers/ser
 import { LARGE, SUSTAINED, type Workload } from './peers/workload.ts';
 import { measureWritten } from './peers/written.ts';
 
-const ROUNDS = 3;
+const ROUNDS = Number(process.env.ROUNDS ?? 5);
 
+const IN_PROCESS: System = { name: 'Skein', module: 'skein' };
 const OVER_HTTP: System = { name: 'Skein over HTTP', module: 'skein-http', startServer: startSkein };
-const SYSTEMS: readonly System[] = [
-  { name: 'Skein', module: 'skein' },
-  { name: 'Restate', module: 'restate', startServer: startRestate, notCounted: ['*.log', 'LOG*', 'MANIFEST*', 'OPTIONS*'] },
+const RESTATE: System = {
+  name: 'Restate',
+  module: 'restate',
+  startServer: startRestate,
+  notCounted: ['*.log', 'LOG*', 'MANIFEST*', 'OPTIONS*'],
+};
+const PEERS: readonly System[] = [
+  RESTATE,
   { name: 'BullMQ', module: 'bullmq', startServer: startRedis },
   { name: 'LangGraph.js', module: 'langgraph' },
   { name: 'DBOS', module: 'dbos', startServer: startPostgres, notCounted: ['pg_wal'] },
@@ -27,75 +35,88 @@ const SYSTEMS: readonly System[] = [
 type Metric = Omit<Measurement, 'samples'> & { readonly key: keyof Round };
 type Results = readonly { readonly system: System; readonly rounds: Round[] }[];
 
-const METRICS: readonly Metric[] = [
-  { key: 'itemsPerSecond', name: 'Throughput', unit: 'items/s', better: 'higher', target: { ratio: 1 } },
-  { key: 'cpuMs', name: 'CPU time per item', unit: 'ms' },
-  { key: 'latencyMs', name: 'Latency (p50)', unit: 'ms', target: { ratio: 1 } },
-  { key: 'diskKb', name: 'Disk per item', unit: 'kB' },
-  { key: 'memoryMb', name: 'Memory', unit: 'MB', target: { value: 200 } },
-];
+interface Comparison {
+  /** Skein comes first. */
+  readonly systems: readonly System[];
+  readonly workload: Workload;
+  readonly metrics: readonly Metric[];
+  /** Whether each peer gets rows of its own. The best peer is always the baseline. */
+  readonly listsPeers?: true;
+}
 
-const HTTP_METRICS: readonly Metric[] = [
-  { key: 'itemsPerSecond', name: 'Throughput over HTTP', unit: 'items/s', better: 'higher', target: { ratio: 1 } },
-  { key: 'latencyMs', name: 'Latency over HTTP (p50)', unit: 'ms', target: { ratio: 1 } },
-];
-const SUSTAINED_METRIC: Metric = { ...METRICS[0]!, name: 'Sustained throughput' };
-const SUSTAINED_HTTP_METRIC: Metric = { ...METRICS[0]!, name: 'Sustained throughput over HTTP', target: { ratio: 1.1 } };
-const LARGE_METRICS: readonly Metric[] = [
-  { key: 'itemsPerSecond', name: 'Throughput with 20 kB payloads', unit: 'items/s', better: 'higher', target: { ratio: 1 } },
-  { key: 'diskKb', name: 'Disk per item with 20 kB payloads', unit: 'kB', target: { value: 70 } },
-];
+const throughput = (name: string, ratio: number): Metric => ({
+  key: 'itemsPerSecond',
+  name,
+  unit: 'items/s',
+  better: 'higher',
+  target: { ratio },
+});
+const cpuTime = (name: string): Metric => ({ key: 'cpuMs', name, unit: 'ms' });
+const latency = (name: string): Metric => ({ key: 'latencyMs', name, unit: 'ms', target: { ratio: 1 } });
+
+const GROUPS: Readonly<Record<string, Comparison | (() => Promise<Measurement[]>)>> = {
+  small: {
+    systems: [IN_PROCESS, ...PEERS],
+    workload: SMALL,
+    metrics: [
+      throughput('Throughput', 1),
+      cpuTime('CPU time per item'),
+      latency('Latency (p50)'),
+      { key: 'diskKb', name: 'Disk per item', unit: 'kB' },
+      { key: 'memoryMb', name: 'Memory', unit: 'MB', target: { value: 200 } },
+    ],
+    listsPeers: true,
+  },
+  http: {
+    systems: [OVER_HTTP, RESTATE],
+    workload: SMALL,
+    metrics: [throughput('Throughput over HTTP', 1), latency('Latency over HTTP (p50)')],
+  },
+  sustained: {
+    systems: [IN_PROCESS, RESTATE],
+    workload: SUSTAINED,
+    metrics: [throughput('Sustained throughput', 2), cpuTime('Sustained CPU time per item')],
+  },
+  'sustained-http': {
+    systems: [OVER_HTTP, RESTATE],
+    workload: SUSTAINED,
+    metrics: [throughput('Sustained throughput over HTTP', 1.2), cpuTime('Sustained CPU time per item over HTTP')],
+  },
+  large: {
+    systems: [IN_PROCESS, ...PEERS],
+    workload: LARGE,
+    metrics: [
+      throughput('Throughput with 20 kB payloads', 1),
+      { key: 'diskKb', name: 'Disk per item with 20 kB payloads', unit: 'kB', target: { value: 70 } },
+    ],
+  },
+  written: measureWritten,
+  idle: measureIdle,
+};
 
 export default async function peersBench(): Promise<readonly Measurement[]> {
+  const groups = (process.env.ROWS?.split(',') ?? Object.keys(GROUPS)).map((name) => {
+    if (GROUPS[name] === undefined) throw new Error(`ROWS has no group ${name}: choose from ${Object.keys(GROUPS).join(', ')}`);
+    return GROUPS[name];
+  });
   compiled();
-  if (process.env.ROWS === 'idle') return measureIdle();
-  if (process.env.ROWS === 'written') return measureWritten();
-  requirePeers();
-  if (process.env.ROWS === 'http') {
-    return measureRows(HTTP_METRICS, [OVER_HTTP, ...SYSTEMS.filter(({ name }) => name === 'Restate')]);
-  }
-  const wanted = process.env.SYSTEMS?.split(',');
-  const systems = SYSTEMS.filter(({ name }) => name === 'Skein' || (wanted?.includes(name) ?? true));
-  if (process.env.ROWS === 'large') return measureRows(LARGE_METRICS, systems, LARGE);
-  if (process.env.ROWS === 'sustained') return measureSustained(systems);
 
-  const small: Results = systems.map((system) => ({ system, rounds: [] }));
-  const large: Results = systems.map((system) => ({ system, rounds: [] }));
-  const overHttp: Round[] = [];
-  for (let round = 1; round <= ROUNDS; round++) {
-    console.error(`round ${round} of ${ROUNDS}`);
-    for (const { system, rounds } of small) rounds.push(await measure(system));
-    overHttp.push(await measure(OVER_HTTP));
-    for (const { system, rounds } of large) rounds.push(await measure(system, LARGE));
-  }
-  const http = [{ system: OVER_HTTP, rounds: overHttp }, ...small.filter(({ system }) => system.name === 'Restate')];
-  return [
-    ...METRICS.flatMap((metric) => compare(metric, small)),
-    ...HTTP_METRICS.map((metric) => compare(metric, http)[0]!),
-    ...(await measureSustained(systems)),
-    ...LARGE_METRICS.map((metric) => compare(metric, large)[0]!),
-    ...(await measureWritten()),
-    ...(await measureIdle()),
-  ];
+  const measurements: Measurement[] = [];
+  for (const group of groups) measurements.push(...(await (typeof group === 'function' ? group() : measureComparison(group))));
+  return measurements;
 }
 
-async function measureRounds(systems: readonly System[], workload?: Workload): Promise<Results> {
-  const results: Results = systems.map((system) => ({ system, rounds: [] }));
+async function measureComparison({ systems, workload, metrics, listsPeers }: Comparison): Promise<Measurement[]> {
+  requirePeers();
+  const wanted = process.env.SYSTEMS?.split(',');
+  const chosen = systems.filter(({ name }, index) => index === 0 || (wanted?.includes(name) ?? true));
+
+  const results: Results = chosen.map((system) => ({ system, rounds: [] }));
   for (let round = 1; round <= ROUNDS; round++) {
+    console.error(`${metrics[0]!.name}: round ${round} of ${ROUNDS}`);
     for (const { system, rounds } of results) rounds.push(await measure(system, workload));
   }
-  return results;
-}
-
-async function measureRows(metrics: readonly Metric[], systems: readonly System[], workload?: Workload): Promise<Measurement[]> {
-  const results = await measureRounds(systems, workload);
-  return metrics.map((metric) => compare(metric, results)[0]!);
-}
-
-async function measureSustained(systems: readonly System[]): Promise<Measurement[]> {
-  const [overHttp, ...others] = await measureRounds([OVER_HTTP, ...systems], SUSTAINED);
-  const restate = others.filter(({ system }) => system.name === 'Restate');
-  return [...compare(SUSTAINED_METRIC, others), compare(SUSTAINED_HTTP_METRIC, [overHttp!, ...restate])[0]!];
+  return metrics.flatMap((metric) => compare(metric, results).slice(0, listsPeers ? undefined : 1));
 }
 
 /** Skein's row, with the best peer as its baseline, and then the row of each peer. Skein is the first of `results`. */

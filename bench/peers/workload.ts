@@ -38,7 +38,7 @@ export interface WorkerResult {
 
 /** Items of about 135 bytes. */
 export const SMALL: Workload = { items: 2000, textChars: 100 };
-export const SUSTAINED: Workload = { ...SMALL, items: 20_000, includesPostponed: true };
+export const SUSTAINED: Workload = { ...SMALL, items: 10_000, includesPostponed: true };
 export const LARGE: Workload = { items: 1000, textChars: 20_000 };
 export const STEPS: readonly string[] = ['one', 'two', 'three'];
 /** Items in flight, and the concurrency of every system that has such a setting. */

@@ -169,6 +169,7 @@ function readVersioned(text: string, path: string): unknown {
 export class PolicyFiles {
   readonly home: string;
   readonly #folder: string;
+  readonly #decisionsPath: string;
   readonly #recordsDecisions: boolean;
   #routine = { second: 0, count: 0, chars: 0 };
 
@@ -177,6 +178,7 @@ export class PolicyFiles {
     this.home = home;
     this.#recordsDecisions = recordsDecisions;
     this.#folder = join(home, 'policy');
+    this.#decisionsPath = join(this.#folder, 'decisions.jsonl');
   }
 
   /** Returns the policy set with this hash, or null if it is not stored. */
@@ -355,10 +357,6 @@ export class PolicyFiles {
     } finally {
       lock.close();
     }
-  }
-
-  get #decisionsPath(): string {
-    return join(this.#folder, 'decisions.jsonl');
   }
 
   #lines(name: string): readonly string[] {
