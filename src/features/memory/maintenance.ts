@@ -18,6 +18,8 @@ import { readStore } from '../../runtime/embedded/store/reading.ts';
 import { renewStore } from '../../runtime/embedded/store/renewal.ts';
 import { deriveMasterKey, SegmentKeys, decryptSegmentRecords } from '../../runtime/embedded/store/sealed-store.ts';
 import { readStoreStatus } from '../../runtime/embedded/store/reading.ts';
+import { deleteIndexFile, scrubIndexFile } from './io/recall/index-file.ts';
+import { findPosition } from './io/recall/store-position.ts';
 import { purgeVectors, removeVectors, VECTOR_SEGMENT } from './io/vectors/vector-file.ts';
 import { hasMemory, MEMORY_REALM } from './location.ts';
 import { forgetLedger } from '../../platform/witness.ts';
@@ -59,7 +61,7 @@ export function forgetMemory(options: MemoryOptions): void {
   for (const secret of [`${name}.keys`, join(host ?? '', 'author.seed')].map((file) => join(directory, file))) {
     if (existsSync(secret)) shred(secret);
   }
-  removeIndex(join(directory, `${name}.index`));
+  deleteIndexFile(join(directory, `${name}.index`));
   removeVectors(join(directory, `${name}.vectors`));
   // Delete a fleet's `ctx.learn` requests that are not stored yet.
   rmSync(join(directory, `${name}.pending`), { recursive: true, force: true });
@@ -164,14 +166,18 @@ export async function purgeAndRotate(
   const sealing = keys === null ? null : { keys, segmentOf: encryptionSegment };
   // In an unencrypted store, purging the markers rewrites no other record, so the large tables need not be read.
   const large = ['log', memory.ENGRAM_TABLE, 'scope', SUMMARY_TABLE].map((table) => [memory.MEMORY_ROOM, table] as const);
-  const skippedTables = keys === null && shouldDrop === isErasureMark ? [...large, [HOST_ACTOR, 'seen'] as const] : [];
+  const isPlainErasure = keys === null && shouldDrop === isErasureMark;
+  const skippedTables = isPlainErasure ? [...large, [HOST_ACTOR, 'seen'] as const] : [];
   await renewStore(
     { path: join(home, 'hosts', host, 'store.db'), realm, host },
     sealing,
     (records) => {
       const drop = records.filter((each) => each.room === memory.MEMORY_ROOM && shouldDrop(each));
       if (drop.length === 0 && !all) return null;
-      removeIndex(join(home, 'memory', `${name}.index`)); // the index contains the text too, and is rebuilt on demand
+      // The index has the text too. It does not see what this purge drops, so it can be kept only if that is just markers.
+      const index = join(home, 'memory', `${name}.index`);
+      if (isPlainErasure) scrubIndexFile(index, findPosition(records));
+      else deleteIndexFile(index);
       const ids = drop.flatMap(({ table, key }) => (table === memory.ENGRAM_TABLE ? [key] : []));
       purgeVectors(join(home, 'memory', `${name}.vectors`), keys, ids);
       // The signing seed and the vectors' key are in the same key file, but must not be rotated here.
@@ -206,10 +212,6 @@ function affectedSegments(records: readonly StoredWrite[], erased: readonly Stor
     const [table, prefix = ''] = segment.split(' ');
     return table === 'log' ? scopes.has(prefix) : table === memory.ENGRAM_TABLE ? logs.has(prefix) : true;
   };
-}
-
-export function removeIndex(path: string): void {
-  for (const suffix of ['', '-wal', '-shm']) rmSync(path + suffix, { force: true });
 }
 
 /** Reads a memory's committed records without opening it. */

@@ -19,7 +19,7 @@ import type { Gate } from '../../core/ports/index.ts';
 import type { SegmentKeys } from '../../runtime/embedded/index.ts';
 import { openCrypto } from '../../runtime/embedded/crypto/index.ts';
 import { PolicyFiles } from '../../runtime/embedded/policy/files.ts';
-import { checkIndexFormat } from './io/recall/index-file.ts';
+import { checkIndexFormat, deleteIndexFile } from './io/recall/index-file.ts';
 import { MemoryIndex } from './io/recall/memory-index.ts';
 import { MEMORY_REALM } from './location.ts';
 import { memoryActivities } from './activities.ts';
@@ -29,7 +29,7 @@ import { checkedMemoryOptions, type CheckedOptions, type MemoryOptions } from '.
 import { memoryCommands } from './remote.ts';
 import { operatingAgent, hostIdFromAddress, resolvePassphrase } from './names.ts';
 import { type MemoryIdentity, memoryIdentity, encryptionKeys } from './keys.ts';
-import { purgeAndRotate, removeIndex } from './maintenance.ts';
+import { purgeAndRotate } from './maintenance.ts';
 import { whenAvailable } from './open-retry.ts';
 import { Memory } from './client/client.ts';
 import { Scrubber } from './scrubber.ts';
@@ -170,7 +170,7 @@ function readIdentity(options: CheckedOptions): Promise<MemoryIdentity> {
 function prepareIndexFile({ options: { home }, identity }: Replica, keys: SegmentKeys | null): string | null {
   // The index contains plain text, so an encrypted memory keeps it in RAM only.
   const path = join(home, 'memory', `${identity.name}.index`);
-  if (keys !== null) removeIndex(path);
+  if (keys !== null) deleteIndexFile(path);
   if (existsSync(path)) checkIndexFormat(path);
   return keys === null ? path : null;
 }

@@ -1,5 +1,5 @@
 /** The search index of a real memory: how it follows the store, and what it leaves on disk. */
-import { cpSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
@@ -106,6 +106,43 @@ it('the search index file holds no word of an erased memory, even before the sto
     expect(held()).toEqual([]);
     expect(await texts(memory, 'note secret')).toEqual(['another note']);
   });
+});
+
+it('keeps the search index through an erasure, so that the next recall reads only its matches', async () => {
+  const [id] = await learn('a xylophonist', 'apples are red', 'pears are green');
+  await using((memory) => memory.erase(id!));
+  expect(filesHolding(home, 'xylophonist')).toEqual([]);
+
+  const scan = vi.spyOn(MemoryRecords.prototype, 'scan');
+  expect(await recalled('apple xylophonist')).toEqual(['apples are red']);
+  expect(scan.mock.calls.filter(([table, { limit }]) => table === 'engram' && limit > 1)).toEqual([]);
+});
+
+it('leaves no word of an erased memory in a search index that has missed the erasure', async () => {
+  const [id] = await learn('a xylophonist', 'apples are red');
+  await using(async (memory) => {
+    // The index is neither updated nor scrubbed while the memory is open.
+    vi.spyOn(MemoryIndex.prototype, 'committed').mockImplementation(() => {});
+    vi.spyOn(MemoryIndex.prototype, 'scrub').mockImplementation(() => {});
+    await memory.erase(id!);
+    expect(filesHolding(join(home, 'memory'), 'xylophonist')).toEqual([index]);
+  });
+  expect(filesHolding(home, 'xylophonist')).toEqual([]);
+});
+
+it('leaves no word of an erased memory in a search index that is current, but was not scrubbed', async () => {
+  const [id] = await learn('a xylophonist', 'apples are red');
+  vi.spyOn(MemoryIndex.prototype, 'scrub').mockImplementation(() => {});
+  await using((memory) => memory.erase(id!));
+  expect(existsSync(index)).toBe(true);
+  expect(filesHolding(home, 'xylophonist')).toEqual([]);
+});
+
+it('lists memories without building a search index', async () => {
+  await learn('fruit apple');
+  const read = vi.spyOn(MemoryIndex.prototype, 'read');
+  expect(await using((memory) => Array.fromAsync(memory.entries()))).toMatchObject([{ text: 'fruit apple' }]);
+  expect(read).not.toHaveBeenCalled();
 });
 
 it('keeps the words of an encrypted memory off the disk', async () => {

@@ -9,5 +9,6 @@ export { type EmbeddingStatus, SemanticIndex } from './vectors/semantic-index.ts
 export { VectorTracker, type VectorTrackerOptions } from './vectors/tracker.ts';
 export { purgeVectors, removeVectors, VECTOR_SEGMENT } from './vectors/vector-file.ts';
 export { withShortText } from './recall/long-query.ts';
-export { checkIndexFormat } from './recall/index-file.ts';
+export { checkIndexFormat, deleteIndexFile, scrubIndexFile } from './recall/index-file.ts';
+export { findPosition } from './recall/store-position.ts';
 export { loadModel, localProvider, localReranker } from './models/local-models.ts';

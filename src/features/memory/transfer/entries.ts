@@ -261,8 +261,12 @@ export function toExportEntry(
     otherVersions: hasRevisions ? record.values.slice(1).map((each) => each.slice(0, memory.TEXT_CHARS_MAX)) : null,
     importKey: imported?.key ?? null,
   };
-  const isSet = (each: unknown): boolean => each !== null && !(Array.isArray(each) && each.length === 0);
-  return Object.fromEntries(Object.entries(fields).filter(([, each]) => isSet(each))) as unknown as MemoryEntry;
+  const entry: Record<string, unknown> = {};
+  for (const name in fields) {
+    const value = fields[name as keyof typeof fields];
+    if (value !== null && !(Array.isArray(value) && value.length === 0)) entry[name] = value;
+  }
+  return entry as unknown as MemoryEntry;
 }
 
 /** Parses a time to milliseconds since 1970, or returns null if it is invalid. A time without an offset is UTC. */

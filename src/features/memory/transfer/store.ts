@@ -157,8 +157,8 @@ export class TransferStore {
         if (settings.region !== null) return `restricted to region ${settings.region}`;
       }
       try {
-        // A trial recall checks the policy: a scope that may not be recalled is not exported either.
-        await this.#client.recall({ scopes: [scope], limit: 1 });
+        // A recall of no types checks the policy without a search: a scope that may not be recalled is not exported either.
+        await this.#client.recall({ scopes: [scope], types: [] });
         return null;
       } catch (error) {
         if (wanted === undefined && error instanceof MemoryRefused && error.reason === 'denied') return error.message;

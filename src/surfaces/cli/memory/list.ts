@@ -18,9 +18,11 @@ export async function list(targets: readonly Target[], flags: Parsed, print: Pri
     return usage(`--limit ${given} is not a positive whole number`, 'skein memory list --limit 20');
   }
   const stores = await Promise.all(targets.map((target) => listStore(target, user, flags.all('tag'))));
-  const time = ({ at = 0 }: Listed): number => new Date(at).getTime();
-  const all = stores.flatMap(({ entries }) => entries).toSorted((a, b) => time(b) - time(a));
-  const memories = all.slice(0, given === null ? all.length : Number(given));
+  const all = stores.flatMap(({ entries }) => entries.map((entry) => ({ entry, time: new Date(entry.at ?? 0).getTime() })));
+  const memories = all
+    .toSorted((a, b) => b.time - a.time)
+    .slice(0, given === null ? all.length : Number(given))
+    .map(({ entry }) => entry);
   const withheld = stores.reduce((sum, store) => sum + store.withheld, 0);
   return done(
     print({ schema: 'skein.memory-listed.v1', memories, total: all.length, withheldScopes: withheld }, (style) => [

@@ -2,7 +2,7 @@
  * The SQLite tables of the memory's keyword index: a contentless FTS5 table of terms, and one small row for each memory. A
  * memory's row id is a serial number followed by four bits for its length class, so a list of row ids is enough to compute BM25.
  */
-import { rmSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { DatabaseSync, type StatementSync } from 'node:sqlite';
 import type { memory } from '../../../../core/contracts/index.ts';
 import { checkFileFormat, NewerFormatError } from '../../../../runtime/embedded/format-version.ts';
@@ -258,6 +258,23 @@ export function checkIndexFormat(path: string): void {
   } finally {
     database?.close();
   }
+}
+
+/**
+ * Leaves no term of a removed memory in an index that nothing has open. It keeps an index that is current with the store's
+ * `position`, because rebuilding a large one is slow, and deletes any other.
+ */
+export function scrubIndexFile(path: string, position: string | null): void {
+  let file: IndexFile | null = null;
+  try {
+    if (position !== null && existsSync(path)) file = new IndexFile(path);
+    if (file?.position === position && file.scrub()) return;
+  } catch {
+    // A damaged index is deleted too.
+  } finally {
+    file?.close();
+  }
+  deleteIndexFile(path);
 }
 
 export function deleteIndexFile(path: string): void {

@@ -4,7 +4,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { memory } from '../../../../core/contracts/index.ts';
-import type { RecordWrite, Store } from '../../../../core/ports/index.ts';
+import type { RecordWrite, Store, StoredWrite } from '../../../../core/ports/index.ts';
 
 const POSITION = { room: 'memory-index', table: 'position', key: memory.ENGRAM_TABLE, version: 1 } as const;
 
@@ -14,6 +14,12 @@ export interface Follower {
   opened(position: string | null): void;
   /** Called with the writes to the table of memories, once they are durable and before the host is told. */
   committed(writes: readonly RecordWrite[], position: string): void;
+}
+
+/** The position among a store's records, or null if it has none yet. */
+export function findPosition(records: readonly StoredWrite[]): string | null {
+  const stored = records.find(({ room }) => room === POSITION.room);
+  return stored === undefined ? null : String(JSON.parse(stored.value));
 }
 
 /** Wraps a store so that it records positions and notifies the followers. */
@@ -26,11 +32,11 @@ export function trackPosition(store: Store, followers: readonly Follower[]): Sto
     open(done, cold) {
       store.open((error, opened) => {
         if (opened === null) return done(error, null);
-        const stored = opened.records.find(({ room }) => room === POSITION.room);
+        const position = findPosition(opened.records);
         session = randomBytes(9).toString('base64url');
-        hasPosition = stored !== undefined;
-        for (const each of followers) each.opened(stored === undefined ? null : String(JSON.parse(stored.value)));
-        done(error, { ...opened, records: opened.records.filter((record) => record !== stored) });
+        hasPosition = position !== null;
+        for (const each of followers) each.opened(position);
+        done(error, { ...opened, records: opened.records.filter(({ room }) => room !== POSITION.room) });
       }, cold);
     },
     commit(commit, done) {
