@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import { expect, it } from 'vitest';
 import { PromptLog } from './prompt-log.ts';
 
@@ -16,6 +17,17 @@ it('logs a long chat history only from the last model answer on, linked to the c
     ['new', 'Content of the type file is not shown.'],
   ]);
   expect(record([user('other'), ...history.slice(1), user('new')]).model.link.before).not.toBe(model.link.before);
+});
+
+it('hashes a prompt as its JSON with sorted keys, by which stored calls are linked', () => {
+  const call = { type: 'tool-call', toolName: 'find', input: { b: 1, a: 2 } };
+  const { model } = record([user('"hi"'), assistant([{ type: 'reasoning', text: 'hm' }]), assistant([call])]);
+  const sorted = [
+    { parts: [{ text: '"hi"', type: 'text' }], role: 'user' },
+    { parts: [{ text: 'hm', type: 'reasoning' }], role: 'assistant' },
+    { parts: [{ name: 'find', type: 'tool-call', value: { a: 2, b: 1 } }], role: 'assistant' },
+  ];
+  expect(model.link.after).toBe(createHash('sha256').update(JSON.stringify(sorted)).digest('base64url').slice(0, 22));
 });
 
 it("logs a user's whole chat history again if it was compacted, or rewritten between two model calls", () => {

@@ -51,7 +51,7 @@ interface Prompt {
 interface SplitPrompt {
   readonly context: readonly ModelMessage[];
   readonly history: readonly ModelMessage[];
-  /** Each message of `history` as plain JSON, and as `sortedJson`. */
+  /** Each message of `history` as `plainJson`, and as `sortedJson`. */
   readonly plain: readonly string[];
   readonly sorted: readonly string[];
 }
@@ -96,16 +96,17 @@ function recordPrompt(
   const current = (prompt.split = split(prompt, last));
   const { context, history, sorted } = current;
   const { from, recorded } = endToRecord(current, last, prompt.chat);
-  const contextHash = hashMessages(context.map(sortedJson));
-  const isKnown = last !== undefined && from > 0 && hashMessages(last.context.map(sortedJson)) === contextHash;
-  const hashes = { before: hashMessages(sorted.slice(0, from)), after: hashMessages(sorted) };
+  const contextHash = new ListHash().add(context.map(sortedJson));
+  const isKnown = last !== undefined && from > 0 && new ListHash().add(last.context.map(sortedJson)) === contextHash;
+  const hash = new ListHash();
+  const hashes = { before: hash.add(sorted.slice(0, from)), after: hash.add(sorted.slice(from)) };
   return {
     messages: limitPrompt(isKnown ? [] : context, recorded),
     link: { from, count: history.length, ...hashes, ...(context.length > 0 && { context: contextHash }) },
   };
 }
 
-/** Sorting keys is slow, so it is skipped for the messages that `last` has too. */
+/** Sorting keys is slow, so it is skipped for the messages that have only text, and for those that `last` has too. */
 function split({ items, chat }: Prompt, last?: SplitPrompt): SplitPrompt {
   const context: ModelMessage[] = [];
   const history: ModelMessage[] = [];
@@ -120,11 +121,17 @@ function split({ items, chat }: Prompt, last?: SplitPrompt): SplitPrompt {
     else if (role === 'system') context.push({ role, parts, at: history.length });
     else history.push({ role, parts });
   }
-  const plain = history.map((message) => JSON.stringify(message));
-  const sorted = history.map((message, i) =>
-    last !== undefined && last.plain[i] === plain[i] ? last.sorted[i]! : sortedJson(message),
-  );
+  const plain = history.map(plainJson);
+  const sorted = history.map((message, i) => {
+    if (message.parts.every((part) => 'text' in part)) return plain[i]!;
+    return last !== undefined && last.plain[i] === plain[i] ? last.sorted[i]! : sortedJson(message);
+  });
   return { context, history, plain, sorted };
+}
+
+/** Equals `sortedJson` for a message of the history that has only text. */
+function plainJson({ role, parts }: ModelMessage): string {
+  return JSON.stringify({ parts: parts.map((part) => ('text' in part ? { text: part.text, type: part.type } : part)), role });
 }
 
 /** `last` is the prompt of the log's previous call. The call that gave the last answer got everything before that answer. */
@@ -158,11 +165,19 @@ function sortedJson(message: ModelMessage): string {
   return JSON.stringify(message, sorted);
 }
 
-function hashMessages(sorted: readonly string[]): string {
-  return createHash('sha256')
-    .update(`[${sorted.join(',')}]`)
-    .digest('base64url')
-    .slice(0, 22);
+/** Hashes the JSON of a growing list, and reads each element once, because the list is as long as the chat. */
+class ListHash {
+  readonly #hash = createHash('sha256').update('[');
+  #separator = '';
+
+  /** Appends elements as JSON, and returns the hash of the list so far. */
+  add(elements: readonly string[]): string {
+    for (const element of elements) {
+      this.#hash.update(this.#separator + element);
+      this.#separator = ',';
+    }
+    return this.#hash.copy().update(']').digest('base64url').slice(0, 22);
+  }
 }
 
 /** Texts are cut only if the messages exceed `PROMPT_CHARS_MAX` together. */

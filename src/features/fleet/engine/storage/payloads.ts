@@ -38,6 +38,11 @@ const KEPT_CHARS_MAX = 2048;
  */
 const INLINE_DEPTH_MAX = 56;
 const INLINE_KEYS_MAX = 1000;
+/**
+ * Up to this `charsAtLeast`, a value is within the payload limit however it is escaped. The worst case is a number, which counts as
+ * 2 characters and takes up to 26 with its comma.
+ */
+const UNMEASURED_CHARS_MAX = PAYLOAD_BYTES_MAX / 13;
 
 type Fields = Readonly<Record<string, Json>>;
 type ContractKeys = Pick<Contract, 'orderingKey' | 'idempotencyField' | 'user' | 'risk'>;
@@ -60,7 +65,7 @@ export function acceptPayload(
   validator?: Pick<Validator, 'parse' | 'wrapsOutput'> | null,
 ): Json {
   const copy = validator == null ? copyJson(value, description) : (validator.parse(value, description) as Json);
-  const isSmall = charsAtLeast(copy, INLINE_CHARS_MAX, 0) <= INLINE_CHARS_MAX; // then it is below the limit however it is escaped
+  const isSmall = charsAtLeast(copy, UNMEASURED_CHARS_MAX, 0) <= UNMEASURED_CHARS_MAX;
   if (!isSmall && validator?.wrapsOutput !== true && Buffer.byteLength(JSON.stringify(copy)) > PAYLOAD_BYTES_MAX) {
     throw new PayloadTooLargeError(description, PAYLOAD_BYTES_MAX);
   }

@@ -13,6 +13,7 @@ import { loadPayload, storePayload } from './payloads.ts';
 
 const SNAPSHOT_CHARS_MAX = 512; // up to this size a patch saves nothing
 const PROBE_CHARS = 64;
+const BLOCK_CHARS = 1024; // whole strings compare many times faster than their characters
 const NO_MIDDLE = { from: 0, to: 0, at: 0 };
 
 export interface StoredState {
@@ -27,15 +28,23 @@ export const NO_STATE: StoredState = { text: null, parts: 0, chars: 0 };
 
 export async function readState(blobs: Pick<Blobs, 'get'>, parts: readonly StatePart[], what: string): Promise<StoredState> {
   if (parts.length === 0) return NO_STATE;
-  let text = '';
+  // The text is joined once, at the end. Joining it after each patch would copy a long state up to `PARTS_MAX` times.
+  let pieces: string[] = [];
   let chars = 0;
   for (const part of parts) {
     const { text: stored, head = 0, tail = 0, middle: { from, to, at } = NO_MIDDLE } = asTextPart(part);
     const added = typeof stored === 'string' ? stored : ((await loadPayload(blobs, stored, what)) as string);
-    text = text.slice(0, head) + added.slice(0, at) + text.slice(from, to) + added.slice(at) + text.slice(text.length - tail);
+    const length = pieces.reduce((sum, piece) => sum + piece.length, 0);
+    pieces = [
+      ...slicePieces(pieces, 0, head),
+      added.slice(0, at),
+      ...slicePieces(pieces, from, to),
+      added.slice(at),
+      ...slicePieces(pieces, length - tail, length),
+    ];
     chars += added.length;
   }
-  return { text, parts: parts.length, chars };
+  return { text: pieces.join(''), parts: parts.length, chars };
 }
 
 /** Stores a new state as a patch, or as a snapshot if it is small or the patches have grown too many or too large. */
@@ -54,11 +63,26 @@ export async function stateChange(blobs: Blobs, before: StoredState, state: Json
   return { index: 0, part: { text: await storePayload(blobs, text, what) } };
 }
 
+/** The pieces of `pieces.join('').slice(from, to)`. */
+function slicePieces(pieces: readonly string[], from: number, to: number): string[] {
+  const sliced: string[] = [];
+  let start = 0;
+  for (const piece of pieces) {
+    if (start >= to) break;
+    const kept = piece.slice(Math.max(0, from - start), to - start);
+    if (kept !== '') sliced.push(kept);
+    start += piece.length;
+  }
+  return sliced;
+}
+
 /** The lengths of the common prefix and suffix. */
 function sharedEnds(a: string, b: string): { readonly head: number; readonly tail: number } {
   const most = Math.min(a.length, b.length);
   let head = 0;
   let tail = 0;
+  while (head + BLOCK_CHARS <= most && a.slice(head, head + BLOCK_CHARS) === b.slice(head, head + BLOCK_CHARS))
+    head += BLOCK_CHARS;
   while (head < most && a.charCodeAt(head) === b.charCodeAt(head)) head += 1;
   while (head + tail < most && a.charCodeAt(a.length - 1 - tail) === b.charCodeAt(b.length - 1 - tail)) tail += 1;
   return { head, tail };
