@@ -251,6 +251,7 @@ export {
   type ThreadDeletion,
   type ThreadEntry,
   type ThreadMessage,
+  type ThreadSelection,
 } from './storage/thread-queries.ts';
 export { anonymousUser, privateKey, threadOwner, type StreamEntry, type Threaded } from './core/index.ts';
 export type { withWork, deriveWorkId, WORK_KEY_PREFIX } from './execution/work-ids.ts';

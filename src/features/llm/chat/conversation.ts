@@ -12,7 +12,13 @@ import { CHAT_USER_PERSON } from '../../fleet/engine/core/staff-text.ts';
 import { userKey } from '../../../core/protocol/user-key.ts';
 import type { StreamEntry } from '../../fleet/engine/core/index.ts';
 import { privateKey } from '../../fleet/engine/core/threads.ts';
-import type { ReadThreads, Thread, ThreadDeletion, ThreadMessage } from '../../fleet/engine/storage/thread-queries.ts';
+import type {
+  ReadThreads,
+  Thread,
+  ThreadDeletion,
+  ThreadMessage,
+  ThreadSelection,
+} from '../../fleet/engine/storage/thread-queries.ts';
 import type { Flow } from '../../fleet/engine/flow.ts';
 import { mayBeTurnOf } from '../../../migrations/features/llm/state-only-turns.ts';
 import { isToolApprovalRequest } from '../durable-calls.ts';
@@ -81,7 +87,8 @@ export class Conversation {
   /** The page's last turn, unless it has ended and a program has added another since. */
   async resumable(): Promise<TurnInfo | undefined> {
     const turn = await this.latest();
-    return turn === undefined || isOpen(turn) || messagesInOrder(await this.threads()).at(-1)?.id === turn.id ? turn : undefined;
+    if (turn === undefined || isOpen(turn)) return turn;
+    return messagesInOrder(await this.threads({ isLatest: true })).at(-1)?.id === turn.id ? turn : undefined;
   }
 
   async latest(): Promise<TurnInfo | undefined> {
@@ -179,7 +186,7 @@ export class Conversation {
   }
 
   /** The user's part of the shared thread with the chat's name, and their own thread. */
-  threads(options: { readonly isBrief?: boolean; readonly hasAllEntries?: boolean } = {}): Promise<OwnThread[]> {
+  threads(options: ThreadSelection = {}): Promise<OwnThread[]> {
     const user = userKey(this.#user);
     const read = async (key: string): Promise<OwnThread> => {
       const query = { read: 'thread', agent: this.#contract.name, key, user, ...options } as const;
@@ -199,7 +206,10 @@ export class Conversation {
     return readHistory(threads, async (turn) => {
       if (isOpen(turn)) return { ...NO_CONTENT, question: await this.#readQuestion(turn).catch(undefinedIfMissing) };
       if (turn.data !== undefined) return { ...NO_CONTENT, question: unbegunQuestion(turn) };
-      return (await this.read(turn.id).catch(undefinedIfMissing)) ?? NO_CONTENT; // it may be deleted meanwhile
+      // One query reads an ended stream, where following it takes six. Either finds nothing if the turn was deleted meanwhile.
+      const entries = await this.fleet.readThreads?.({ read: 'stream', agent: this.#contract.name, key: turn.key, id: turn.id });
+      if (entries !== undefined) return decodeTurn(entries, turn.state as EndState);
+      return (await this.read(turn.id).catch(undefinedIfMissing)) ?? NO_CONTENT;
     });
   }
 

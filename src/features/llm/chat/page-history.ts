@@ -14,14 +14,17 @@ export interface OwnThread {
   readonly turns: readonly Turn[];
 }
 
-export function messagesInOrder(threads: readonly OwnThread[]): ThreadMessage[] {
-  return threads.flatMap(({ messages }) => messages).toSorted((a, b) => a.at - b.at);
+/** A message with the key of its thread. */
+export type KeyedMessage = ThreadMessage & Pick<OwnThread, 'key'>;
+
+export function messagesInOrder(threads: readonly OwnThread[]): KeyedMessage[] {
+  return threads.flatMap(({ key, messages }) => messages.map((message) => ({ ...message, key }))).toSorted((a, b) => a.at - b.at);
 }
 
 /** `all` also has the turns that an edit or a regeneration has replaced. */
 export async function readHistory(
   threads: readonly OwnThread[],
-  read: (message: ThreadMessage) => Promise<TurnContent>,
+  read: (message: KeyedMessage) => Promise<TurnContent>,
 ): Promise<Record<'shown' | 'all', PageTurn[]>> {
   const messages = messagesInOrder(threads);
   const contents: TurnContent[] = [];

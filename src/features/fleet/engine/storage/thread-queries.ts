@@ -9,10 +9,18 @@ const SLICE_CHARS = 2_000_000;
 /** `user` is a `userKey`, and `key` an ordering key. */
 export interface ThreadQueries {
   list(query: { agent: string; user: string }): ListedThread[];
-  /** With `isBrief`, the answer has only the first message. Without `hasAllEntries`, it has no entry that `isKept`. */
-  thread(query: { agent: string; key: string; user: string; hasAllEntries?: boolean; isBrief?: boolean }): Thread;
+  thread(query: { agent: string; key: string; user: string } & ThreadSelection): Thread;
   stream(query: { agent: string; key: string; id: string }): StreamEntry[];
 }
+
+export type ThreadSelection = Readonly<{
+  /** Only the first message. */
+  isBrief?: boolean;
+  /** Only the last message is needed. A node that does not know this field answers with all. */
+  isLatest?: boolean;
+  /** Also the entries that have `isKept`. */
+  hasAllEntries?: boolean;
+}>;
 
 export type ThreadQuery = QuestionOf<ThreadQueries, keyof ThreadQueries, 'read'>;
 

@@ -62,7 +62,8 @@ export class ThreadReader {
     return [...threads.values(), ...(await this.#unindexed.list(agent, user, threads))];
   }
 
-  async #thread({ agent, key, user, hasAllEntries, isBrief }: Parameters<ThreadQueries['thread']>[0]): Promise<Thread> {
+  async #thread(query: Parameters<ThreadQueries['thread']>[0]): Promise<Thread> {
+    const { agent, key, user, hasAllEntries, isBrief, isLatest } = query;
     const port = this.#port;
     const owner = threadOwner(agent, key);
     const ownerHash = hashStateOwner(owner);
@@ -88,8 +89,9 @@ export class ThreadReader {
       return [{ id, at, state, attributes, ...(isUnwritten && (await this.#unwrittenData(agent, id))) }];
     };
     const messages: ThreadMessage[] = [];
-    const step = isBrief === true ? 1 : PAGE;
-    const wanted = isBrief === true ? 1 : Infinity;
+    const wanted = isBrief === true || isLatest === true ? 1 : Infinity;
+    const step = Math.min(wanted, PAGE);
+    if (isLatest === true) places.reverse();
     for (let from = 0; from < places.length && messages.length < wanted; from += step) {
       messages.push(...(await Promise.all(places.slice(from, from + step).map(describe))).flat());
     }
