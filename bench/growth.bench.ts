@@ -1,7 +1,8 @@
 /**
  * Whether a fleet's costs depend on its history: reopening, memory and `skein explain` after 1,000,000 messages, against the same
  * after 100,000. Also the memory of 100,000 handlers that wait for a signal, and the costs with a retention after 500,000
- * messages. `BENCH_MESSAGES=N` measures only the latter, after N messages.
+ * messages. `BENCH_MESSAGES=N` measures only the latter, after N messages. `BENCH_ONLY=chat,steps,messages,memories` measures
+ * those parts of `growth/tenfold.ts` instead.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,6 +10,7 @@ import { compiled, type Ran, run } from '../tools/bench/command.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 import type { PhaseResult } from './growth/fleet.ts';
 import { measureRetention } from './growth/retention.ts';
+import { measureTenfold } from './growth/tenfold.ts';
 
 interface Probe extends PhaseResult {
   readonly explainMs: number;
@@ -42,6 +44,8 @@ export default async function growthBench(): Promise<readonly Measurement[]> {
     return probes;
   };
   try {
+    const parts = process.env.BENCH_ONLY;
+    if (parts !== undefined) return await measureTenfold({ node, top, bin }, parts);
     const only = process.env.BENCH_MESSAGES;
     if (only !== undefined) return await measureRetention(node, top, bin, Number(only));
     const small = await probeAfter(0, SMALL);
