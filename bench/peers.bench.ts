@@ -12,7 +12,7 @@ import type { Measurement } from '../tools/bench/measurement.ts';
 import { measureIdle } from './peers/idle.ts';
 import { measure, requirePeers, type Round, type System } from './peers/round.ts';
 import { startPostgres, startRedis, startRestate, startSkein } from './peers/servers.ts';
-import { LARGE, SUSTAINED, type Workload } from './peers/workload.ts';
+import { LARGE, SMALL, SUSTAINED, type Workload } from './peers/workload.ts';
 import { measureWritten } from './peers/written.ts';
 
 const ROUNDS = Number(process.env.ROUNDS ?? 5);
