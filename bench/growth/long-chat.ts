@@ -12,7 +12,7 @@ export type ChatFigures = Record<'turnMs' | 'pageMs' | 'liveMb' | 'rssMb' | 'oth
 const TURNS = 500;
 const CHATS = 1_000;
 const WARM_UP_CHATS = 100;
-const TIMED_TURNS = 15;
+const TIMED_TURNS = 40;
 const ROUNDS = 3;
 
 const support = chatAgent('support', { model: scriptedModel() });
