@@ -17,7 +17,7 @@ const ROUNDS = 3;
 
 const support = chatAgent('support', { model: scriptedModel() });
 const app = await fleet({ name: 'growth', agents: [support] }).open({ home: process.argv[2]! });
-const handler = chatHandler(app, support, { user: (request) => request.headers.get('x-user') });
+const handler = chatHandler(app, support, { user: ({ headers }) => headers.get('x-user') });
 
 /** Returns the CPU time of a request in the user's chat. */
 async function request(user: string, path: string, body: object | null, expected: string): Promise<number> {

@@ -21,7 +21,7 @@ async function setUp() {
 /** The queries to the store during `work`, and the records that they returned. */
 async function countReads(work) {
   const counts = { queries: 0, records: 0 };
-  const { readRecords } = SqliteStore.prototype;
+  const readRecords = Reflect.get(SqliteStore.prototype, 'readRecords');
   const spy = vi.spyOn(SqliteStore.prototype, 'readRecords').mockImplementation(function (queries, done) {
     counts.queries += queries.length;
     readRecords.call(this, queries, (error, results) => {

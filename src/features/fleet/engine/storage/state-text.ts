@@ -81,8 +81,9 @@ function sharedEnds(a: string, b: string): { readonly head: number; readonly tai
   const most = Math.min(a.length, b.length);
   let head = 0;
   let tail = 0;
-  while (head + BLOCK_CHARS <= most && a.slice(head, head + BLOCK_CHARS) === b.slice(head, head + BLOCK_CHARS))
+  while (head + BLOCK_CHARS <= most && a.slice(head, head + BLOCK_CHARS) === b.slice(head, head + BLOCK_CHARS)) {
     head += BLOCK_CHARS;
+  }
   while (head < most && a.charCodeAt(head) === b.charCodeAt(head)) head += 1;
   while (head + tail < most && a.charCodeAt(a.length - 1 - tail) === b.charCodeAt(b.length - 1 - tail)) tail += 1;
   return { head, tail };
