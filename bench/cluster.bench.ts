@@ -5,6 +5,7 @@
 import { compiled } from '../tools/bench/command.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 import { type ClusterUrls, withNodes } from './cluster/nodes.ts';
+import { measureTransactions } from './cluster/transactions.ts';
 import { measure, requirePeers, type Round } from './peers/round.ts';
 import { startPostgres } from './peers/servers.ts';
 
@@ -53,6 +54,7 @@ export default async function clusterBench(): Promise<readonly Measurement[]> {
       target: { ratio: 2.5 },
     },
     { name: 'Memory of the largest of them', unit: 'MB', samples: three.map(({ rssMb }) => rssMb), target: { value: 300 } },
+    ...(await measureTransactions()),
   ];
 }
 

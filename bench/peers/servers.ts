@@ -1,7 +1,7 @@
 /** Starts the peers' servers on loopback, each with fsync on and telemetry off. */
 import { execFileSync, spawn, type SpawnOptions } from 'node:child_process';
 import { once } from 'node:events';
-import { chownSync, globSync, writeFileSync } from 'node:fs';
+import { chmodSync, chownSync, globSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -38,6 +38,20 @@ export async function startPostgres(directory: string): Promise<Server> {
   });
   const args = ['-D', directory, '-p', String(ports[0]), '-h', HOST, '-k', '', '-c', 'fsync=on', '-c', 'synchronous_commit=on'];
   return start(join(bin, 'postgres'), args, ports, directory, account, 'ready to accept');
+}
+
+/** Runs `use` with the URL of a new PostgreSQL server and a directory for other files, and removes both afterwards. */
+export async function withPostgres<T>(use: (store: string, directory: string) => T | Promise<T>): Promise<T> {
+  const top = mkdtempSync(join(process.env.BENCH_DIRECTORY ?? '/var/tmp', 'skein-bench-postgres-'));
+  chmodSync(top, 0o755); // PostgreSQL may run as another user
+  mkdirSync(join(top, 'data'));
+  const postgres = await startPostgres(join(top, 'data'));
+  try {
+    return await use(`postgres://postgres@${HOST}:${postgres.ports[0]}/postgres`, top);
+  } finally {
+    await postgres.stop();
+    rmSync(top, { recursive: true, force: true });
+  }
 }
 
 /** A fleet in `skein up`, by default the pipeline's, with its HTTP API. */

@@ -48,10 +48,16 @@ export async function readRecords(from: Queryable, host: number, query: StoreQue
     const found = new Map((await select('key = ANY($4::bytea[])', keys)).map((record) => [record.key, record]));
     return query.keys.flatMap((key) => found.get(key) ?? []);
   }
+  return select('key >= $4 AND key < $5 ORDER BY key LIMIT $6', ...keyRange(query), query.limit);
+}
+
+export type RangeQuery = Extract<StoreQuery, { readonly prefix: string }>;
+
+/** The lowest key that a query can return, and a bound above all of them. */
+export function keyRange(query: RangeQuery): readonly [start: Buffer, stop: Buffer] {
   const prefix = Buffer.from(query.prefix);
   const next = query.after === undefined ? prefix : Buffer.from(`${query.after}\0`);
-  const start = Buffer.compare(next, prefix) > 0 ? next : prefix;
-  return select('key >= $4 AND key < $5 ORDER BY key LIMIT $6', start, Buffer.concat([prefix, ABOVE_TEXT]), query.limit);
+  return [Buffer.compare(next, prefix) > 0 ? next : prefix, Buffer.concat([prefix, ABOVE_TEXT])];
 }
 
 export function lostValueError(table: string, key: Buffer): StoreError {

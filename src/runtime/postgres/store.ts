@@ -31,6 +31,7 @@ import { CommitGroup, type Tenure } from './commit-group.ts';
 import { writeGroup } from './commit-statement.ts';
 import { databaseError, OutageError } from './errors.ts';
 import { retryDuringOutage } from './outage.ts';
+import { RangeReads } from './range-reads.ts';
 import { readActiveRecords, readLedger, readRecords } from './records.ts';
 import { SERVER_SQL } from './session.ts';
 import { writeShared } from './shared-commits.ts';
@@ -45,6 +46,7 @@ type CommitDone = (error: StoreError | null, sequence: number) => void;
 /** The state of the store from one call of `open` until it is closed or reopened. */
 interface OpenState {
   readonly tenure: Tenure;
+  readonly ranges: RangeReads;
   /** Inputs that will be journaled with the next commit. */
   readonly inputs: PendingInputs;
   /** Groups that are not yet being written, with a callback for each of their commits. */
@@ -80,7 +82,9 @@ export class PostgresStore implements Store, Ledger, Journal {
       const records = decryptRecords(cipher, await readActiveRecords(database, tenure.id, cold));
       const ended = new AbortController();
       setMaxListeners(0, ended.signal);
-      this.#session = { tenure, inputs: new PendingInputs(), waiting: [], ended, nextSequence: 1, writing: null, failure: null };
+      const ranges = new RangeReads(database, tenure.id);
+      const inputs = new PendingInputs();
+      this.#session = { tenure, ranges, inputs, waiting: [], ended, nextSequence: 1, writing: null, failure: null };
       return { incarnation: tenure.incarnation, records };
     });
     this.#lastOpenOrClose = this.#callBack(opening, done, null);
@@ -128,15 +132,19 @@ export class PostgresStore implements Store, Ledger, Journal {
 
   readRecords(queries: readonly StoreQuery[], done: RecordsRead): void {
     const { database, cipher } = this.#options;
-    const reading = this.#reading((host) =>
-      Promise.all(queries.map(async (query) => decryptRecords(cipher, await readRecords(database, host, query)))),
+    const reading = this.#reading(({ tenure, ranges }) =>
+      Promise.all(
+        queries.map(async (query) =>
+          decryptRecords(cipher, await ('keys' in query ? readRecords(database, tenure.id, query) : ranges.read(query))),
+        ),
+      ),
     );
     void this.#callBack(reading, done, []);
   }
 
   read(index: number, count: number, done: (error: StoreError | null, entries: readonly LedgerEntry[]) => void): void {
     assert(Number.isInteger(count) && count >= 1 && count <= 1000, `a ledger read must be for 1 to 1000 entries, not ${count}`);
-    const reading = this.#reading((host) => readLedger(this.#options.database, host, { index, count }));
+    const reading = this.#reading(({ tenure }) => readLedger(this.#options.database, tenure.id, { index, count }));
     void this.#callBack(reading, done, []);
   }
 
@@ -164,11 +172,11 @@ export class PostgresStore implements Store, Ledger, Journal {
     return `${realm}/${name} in PostgreSQL at ${database.name}`;
   }
 
-  async #reading<T>(read: (host: number) => Promise<T>): Promise<T> {
+  async #reading<T>(read: (session: OpenState) => Promise<T>): Promise<T> {
     const session = this.#session;
     if (session === null) throw new StoreError('failed', `${this.#name} is closed: open it`);
     if (session.failure !== null) throw session.failure;
-    return retryDuringOutage(() => read(session.tenure.id), session.ended.signal);
+    return retryDuringOutage(() => read(session), session.ended.signal);
   }
 
   /**

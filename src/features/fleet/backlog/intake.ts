@@ -112,9 +112,13 @@ export class Intake {
   async #takeBatches(): Promise<void> {
     const { backlog } = this.#options;
     const skipped = new Map<number, unknown>();
-    const next = (): Promise<BacklogRow[]> => this.#timeQuery(backlog.next([...skipped.keys()]));
+    let batches: number[][] = [];
 
-    for (let rows = await next(); rows.length > 0; rows = await next()) {
+    for (;;) {
+      if (batches.length === 0) batches = await this.#timeQuery(backlog.nextBatches([...skipped.keys()]));
+      const positions = batches.shift();
+      if (positions === undefined) break;
+      const rows = await this.#timeQuery(backlog.rowsAt(positions));
       const messages = await Promise.all(rows.map(readUnlessDamaged));
       // All messages are submitted in one turn of the event loop, which preserves their order.
       const outcomes = await Promise.allSettled(rows.map((row, i) => this.#take(row, messages[i] ?? null, skipped)));

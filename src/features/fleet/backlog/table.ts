@@ -11,6 +11,7 @@ import type { SendOptions } from '../engine/client/send-options.ts';
 
 const MESSAGES_MAX = 100_000;
 const BATCH_MAX = 256;
+const LISTED_MAX = 64 * BATCH_MAX;
 const BATCH_BYTES = 8_000_000; // a batch ends with the message that reaches this size
 
 /** A message as it is stored, in JSON. `type` may also be a contract's short name, and a delay is stored as the time `at`. */
@@ -119,20 +120,33 @@ export class Backlog {
     return row ?? null;
   }
 
-  /** Returns the next batch: the oldest messages, up to `BATCH_MAX` and `BATCH_BYTES`, without those at `skipped`. */
-  async next(skipped: readonly number[] = []): Promise<BacklogRow[]> {
+  /**
+   * Returns the positions of the oldest messages, without `skipped`, in batches of up to `BATCH_MAX` and `BATCH_BYTES`. The
+   * database may sort all of the fleet's rows for this, so it lists many batches at once.
+   */
+  async nextBatches(skipped: readonly number[]): Promise<number[][]> {
     if (!this.exists) return [];
     const unlessSkipped = skipped.length === 0 ? '' : `AND position NOT IN (${skipped.join()})`;
-    return this.#queryRows(
-      `SELECT * FROM ${this.#table} WHERE position IN (
-         SELECT position FROM (
-           SELECT position, sum(bytes) OVER (ORDER BY position) - bytes AS earlier FROM (
-             SELECT position, octet_length(body) AS bytes FROM ${this.#table}
-             WHERE fleet = $1 ${unlessSkipped} ORDER BY position LIMIT ${BATCH_MAX}
-           ) AS oldest
-         ) AS summed WHERE earlier < ${BATCH_BYTES}
-       ) ORDER BY position`,
+    const rows = await this.#query<{ position: number | string; bytes: number }>(
+      `SELECT position, octet_length(body) AS bytes FROM ${this.#table}
+       WHERE fleet = $1 ${unlessSkipped} ORDER BY position LIMIT ${LISTED_MAX}`,
     );
+    const batches: number[][] = [];
+    let batchBytes = Infinity;
+    for (const { position, bytes } of rows) {
+      if (batchBytes >= BATCH_BYTES || batches.at(-1)!.length === BATCH_MAX) {
+        batches.push([]);
+        batchBytes = 0;
+      }
+      batches.at(-1)!.push(Number(position));
+      batchBytes += bytes;
+    }
+    return batches;
+  }
+
+  /** Returns the rows that are still at these positions, in order. */
+  rowsAt(positions: readonly number[]): Promise<BacklogRow[]> {
+    return this.#queryRows(`SELECT * FROM ${this.#table} WHERE ${isAt(positions)} ORDER BY position`);
   }
 
   /** Returns the rows whose message matches the predicate. */
@@ -153,8 +167,7 @@ export class Backlog {
   }
 
   async remove(rows: readonly BacklogRow[]): Promise<void> {
-    const positions = rows.map(({ position }) => position).join();
-    if (rows.length > 0) await this.#query(`DELETE FROM ${this.#table} WHERE fleet = $1 AND position IN (${positions})`);
+    if (rows.length > 0) await this.#query(`DELETE FROM ${this.#table} WHERE ${isAt(rows.map(({ position }) => position))}`);
   }
 
   async #queryRows(text: string, ...values: readonly (string | number)[]): Promise<BacklogRow[]> {
@@ -172,6 +185,14 @@ export class Backlog {
 
 export function backlogFullError(fleet: string): Error {
   return new OverloadedError(`${MESSAGES_MAX} messages are queued for the fleet ${fleet}: start it with skein up`);
+}
+
+/**
+ * The condition for the fleet's rows at these ascending positions. It leaves the planner only the primary key: the table is
+ * usually empty, so its statistics would favour reading all of the fleet's rows.
+ */
+function isAt(positions: readonly number[]): string {
+  return `position BETWEEN ${positions[0]} AND ${positions.at(-1)} AND position IN (${positions.join()}) AND fleet || '' = $1`;
 }
 
 function idHash(id: string, user?: string): string {
