@@ -30,3 +30,8 @@ export function splitScopedKey(stored: string): { readonly scope: string; readon
   const slash = stored.startsWith(SCOPED_KEY_PREFIX) ? stored.indexOf('/') : -1;
   return { scope: slash < 0 ? '' : stored.slice(SCOPED_KEY_PREFIX.length, slash), key: stored.slice(slash + 1) };
 }
+
+/** The name of an agent's state in indexes. Its `owner` is the agent and the ordering key, which may be a user's id. */
+export function hashStateOwner(owner: string): string {
+  return sha256Hex(owner).slice(0, 40);
+}

@@ -18,7 +18,7 @@ export {
   base64,
   fromBase64,
 } from './bytes.ts';
-export { boundedKey, SCOPED_KEY_PREFIX, sha256, sha256Hex, splitScopedKey } from './hash.ts';
+export { hashStateOwner, boundedKey, SCOPED_KEY_PREFIX, sha256, sha256Hex, splitScopedKey } from './hash.ts';
 export { assertCanonical, canonicalJson, equalJson, sortedJson, type Json } from './canonical.ts';
 export { copyJson, getField, isPlainObject, isRecord, JSON_DEPTH_MAX, PAYLOAD_BYTES_MAX, jsonPointer, setField } from './copy.ts';
 export {

@@ -250,3 +250,12 @@ export { pages, readAllPages, recordPages } from './pages.ts';
 export { afterAwake, awakeNow, awakeTimeout, SleepDetector, suspendAwakeClock } from './awake-clock.ts';
 export { keepAwake, reportSleeps, type SleepReporter } from './machine-sleep.ts';
 export { createShortTemp, shortTemp, shortTempParent } from './short-temp.ts';
+export {
+  addEntryUsers,
+  addErasureKeys,
+  ANY_TYPE,
+  COMPLETE_MARKS,
+  rowsWithKeys,
+  SIGNAL_KEY,
+  unlinkedKey,
+} from './store/history/erasure-keys.ts';

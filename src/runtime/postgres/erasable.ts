@@ -2,12 +2,13 @@
 import { decryptRecords, type StoreCipher } from '../embedded/crypto/store-cipher.ts';
 import { asBuffer } from '../embedded/crypto/stream-key.ts';
 import type { ErasableStore } from '../embedded/store/erasable.ts';
+import { rowsWithKeys } from '../embedded/store/history/erasure-keys.ts';
 import { type ErasedParts, withoutParts } from '../embedded/store/history/journal-parts.ts';
 import type { JournalRow } from '../embedded/store/history/journal-rows.ts';
 import { LIVE_BLOB_AGE_MS_MIN } from '../embedded/store/pruning/retention.ts';
 import { postgresBlobs } from './blobs.ts';
 import type { Database, Queryable } from './database.ts';
-import { type Block, journalBlock, ledgerBlock } from './history-index.ts';
+import { type Block, JOURNAL, journalBlock, LEDGER, ledgerBlock, type Log, spansWith } from './history-index.ts';
 import { inSnapshot, readableRow, type Span, type StoredHost, WHOLE_LOG } from './history-rows.ts';
 import { sweepBlobs } from './prune-blobs.ts';
 import { readRecords } from './records.ts';
@@ -36,13 +37,26 @@ export async function postgresErasable(
   const query = 'SELECT id, name FROM skein.host WHERE realm = $1 AND host = $2';
   const [row] = await database.query<Pick<StoredHost, 'id' | 'name'>>(query, [place.realm, place.host]);
   const host: StoredHost = { ...place, ...row!, cipher };
-  // Reads the whole ledger or journal, one page per snapshot. A `Span` is the range of positions that is still to be read.
-  async function* pages<Row>(read: (snapshot: Queryable, span: Span) => Promise<Block<Row>>): AsyncGenerator<readonly Row[]> {
-    for (let after = WHOLE_LOG.after; after !== WHOLE_LOG.last;) {
-      const span = { ...WHOLE_LOG, after };
-      const { rows, last } = await inSnapshot(database, (snapshot) => read(snapshot, span));
+  // Reads the ledger or the journal, one page per snapshot. `spans` are the ranges of positions that are still to be read.
+  async function* pages<Row>(
+    log: Log,
+    read: (snapshot: Queryable, host: StoredHost, span: Span, rowsMax: number) => Promise<Block<Row>>,
+    keys: ReadonlySet<string> | undefined,
+  ): AsyncGenerator<{ readonly rows: readonly Row[]; readonly isTail: boolean }> {
+    let spans = [WHOLE_LOG];
+    let after = WHOLE_LOG.after;
+    for (let keyCount = -1; spans.length > 0;) {
+      const start = after;
+      if (keys !== undefined && keys.size !== keyCount) {
+        keyCount = keys.size;
+        spans = await inSnapshot(database, (snapshot) => spansWith(snapshot, host, log, start, keys));
+      }
+      const span = spans.shift()!;
+      const { rows, last, isFull } = await inSnapshot(database, (snapshot) => read(snapshot, host, span, PAGE_ROWS));
       after = last;
-      yield rows;
+      const isTail = spans.length === 0 && !isFull;
+      if (isFull) spans.unshift({ after, last: span.last });
+      yield { rows, isTail };
     }
   }
   return {
@@ -50,10 +64,21 @@ export async function postgresErasable(
     // The aborted signal makes calls fail at once instead of waiting for an unavailable database.
     blobs: postgresBlobs(database, owner, AbortSignal.abort(), cipher),
     records: async (asked) => decryptRecords(cipher, await readRecords(database, host.id, asked)),
-    journal: () => pages((snapshot, span) => journalBlock(snapshot, host, span, PAGE_ROWS)),
-    async *entries(mayMatch) {
-      for await (const page of pages((snapshot, span) => ledgerBlock(snapshot, host, span, PAGE_ROWS))) {
-        yield page.filter(({ body }) => body !== null && mayMatch(asBuffer(body)));
+    async keys([room, table], after, limit) {
+      const sql =
+        'SELECT key FROM skein.record WHERE host = $1 AND room = $2 AND "table" = $3 AND key > $4 ORDER BY key LIMIT $5';
+      const rows = await database.query<{ key: Buffer }>(sql, [host.id, room, table, Buffer.from(after), limit]);
+      return rows.map(({ key }) => key.toString());
+    },
+    async *journal(keys) {
+      for await (const { rows, isTail } of pages(JOURNAL, journalBlock, keys)) {
+        if (isTail && keys !== undefined) yield* rowsWithKeys(rows, keys, cipher);
+        else yield rows;
+      }
+    },
+    async *entries(mayMatch, keys) {
+      for await (const { rows } of pages(LEDGER, ledgerBlock, keys)) {
+        yield rows.filter(({ body }) => body !== null && mayMatch(asBuffer(body)));
       }
     },
     async eraseParts(parts) {

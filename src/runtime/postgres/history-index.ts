@@ -8,6 +8,7 @@
  * A `Place` is a position in a log: [incarnation, commit] in the journal, and [0, index] in the ledger. A `Span` is the rows
  * after the place `after`, up to and including `last`.
  */
+import { addEntryUsers, addErasureKeys, COMPLETE_MARKS } from '../embedded/store/history/erasure-keys.ts';
 import { addEntryKeys, addInputKeys, hashIndexKey } from '../embedded/store/history/history-index.ts';
 import { WINDOW_BYTES_MAX } from '../embedded/store/history/history-keeper.ts';
 import { type JournalRow, parseInputs } from '../embedded/store/history/journal-rows.ts';
@@ -118,6 +119,32 @@ export async function nextSpan(
   return (after[0] - span.after[0] || after[1] - span.after[1]) > 0 ? { ...span, after } : span;
 }
 
+/**
+ * Returns the spans beyond `after` that may have one of these erasure keys: everything but the blocks that are indexed under all
+ * of theirs and under none of these. The last span reaches the end of the log.
+ */
+export async function spansWith(
+  snapshot: Queryable,
+  { id }: StoredHost,
+  log: Log,
+  after: Place,
+  keys: ReadonlySet<string>,
+): Promise<Span[]> {
+  // The planner takes the table for small, because `keys` is stored out of line, and would compare every array with every key.
+  await snapshot.query('SET LOCAL enable_seqscan = off');
+  return snapshot.query<Span>(
+    `WITH complete AS MATERIALIZED (SELECT host, log, after, last FROM skein.history_block WHERE keys @> $4::integer[]),
+     matching AS MATERIALIZED (SELECT host, log, after, last FROM skein.history_block WHERE keys && $5::integer[]),
+     skipped AS (
+       SELECT after, last FROM (TABLE complete EXCEPT TABLE matching) b WHERE host = $1 AND log = $2 AND last > $3::bigint[]
+       UNION ALL SELECT $6::bigint[], $6::bigint[]
+     )
+     SELECT ${SPAN} FROM (SELECT lag(s.last, 1, $3::bigint[]) OVER (ORDER BY s.last) AS after, s.after AS last FROM skipped s) b
+     WHERE b.after < b.last ORDER BY b.last`,
+    [id, log, after, hashKeys(COMPLETE_MARKS), hashKeys(keys), WHOLE_LOG.last],
+  );
+}
+
 export interface IndexOptions {
   readonly signal?: AbortSignal;
   readonly blockRows?: number;
@@ -134,20 +161,30 @@ export async function indexHistory(database: Database, host: StoredHost, options
 /** Indexes the next block of a log. Returns false if there are not enough rows for a full block yet. */
 async function indexBlock(database: Database, host: StoredHost, log: Log, rowsMax: number): Promise<boolean> {
   const span = { ...WHOLE_LOG, after: await lastIndexedPlace(database, host.id, log) };
-  const keys = new Set<string>();
+  const keys = new Set(COMPLETE_MARKS);
   let firstAt: number | null = null;
   let lastAt: number | null = null;
   let windowBytes: number = 0;
   const block = await inSnapshot(database, async (snapshot) => {
     if (log === LEDGER) {
       const entries = await ledgerBlock(snapshot, host, span, rowsMax);
-      if (entries.isFull) for (const { header, body } of entries.rows) addEntryKeys(header, body, keys);
+      for (const { header, body } of entries.isFull ? entries.rows : []) {
+        addEntryKeys(header, body, keys);
+        addEntryUsers(body, keys);
+      }
       return entries;
     }
     const commits = await journalBlock(snapshot, host, span, rowsMax);
     for (const row of commits.isFull ? commits.rows : []) {
       if (row.class > 0 && row.sequence > 0) windowBytes += journalRowBytes(row);
-      for (const input of parseInputs(row).inputs) {
+      const { inputs } = parseInputs(row);
+      try {
+        addErasureKeys(row, keys, host.cipher, { inputs });
+      } catch {
+        // A damaged write is reported when it is read.
+        for (const mark of COMPLETE_MARKS) keys.delete(mark);
+      }
+      for (const input of inputs) {
         addInputKeys(input, keys);
         firstAt = Math.min(firstAt ?? input.at, input.at);
         lastAt = Math.max(lastAt ?? input.at, input.at);

@@ -6,6 +6,7 @@ import { getField, type Json } from '../../../core/kernel/index.ts';
 import { referencedBlob } from '../../../core/protocol/stored-payload.ts';
 import { asBuffer } from '../../../runtime/embedded/crypto/stream-key.ts';
 import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
+import { SIGNAL_KEY } from '../../../runtime/embedded/store/history/erasure-keys.ts';
 import { type JournalPartContent, partContents } from '../../../runtime/embedded/store/history/journal-parts.ts';
 import { isUntracedCall } from '../../../migrations/features/fleet/users/untraced-calls.ts';
 import { CALL_AGENT, decodeMessageRecord, FLOW_ACTOR, ITEM_TABLE, PAYLOAD_TABLE, USER_TABLE } from '../engine/core/index.ts';
@@ -67,13 +68,16 @@ export async function searchTraces(
   const search = new TraceSearch(store, subject, fields);
   const hasCalls = subject.agent.includes(CALL_AGENT);
   const mentions = mentionTest(search.followed, ['signal', CALL_KEY_PREFIX, ...(hasCalls ? [`${CALL_AGENT}/`] : [])]);
-  for await (const page of store.journal()) {
+  // The index does not list a message under the input that caused it, which is what the user's messages may have signalled.
+  const keys = search.followed.size > 0 ? undefined : new Set([SIGNAL_KEY, ...subject.message]);
+  for await (const page of store.journal(keys)) {
     for (const row of page) {
       const isHidden = store.cipher !== null && search.followed.size > 0;
       if (isHidden || mentions(asBuffer(row.inputs)) || mentions(asBuffer(row.writes))) {
         for (const content of partContents(row, store.cipher)) await search.add(content);
       }
     }
+    for (const id of search.followed) keys?.add(id);
   }
   for (const table of LIVE_TABLES) {
     for await (const write of scanRecords(store, [FLOW_ACTOR, table])) await search.add({ write, index: 0 });

@@ -1,6 +1,6 @@
 /**
- * Finds a user's data in one partition, for erasing or exporting it. It scans every record and the whole history, because only a
- * full scan finds every copy.
+ * Finds a user's data in one partition, for erasing or exporting it. It scans the keys or records of messages, and the blocks of the
+ * history that the history index lists for the user. Whatever relates data to a user here needs a key in `erasure-keys.ts`.
  *
  * The *user index* (`USER_TABLE`) links the hash of a user's id to their messages and agent states, and `Subject` holds those
  * links. A state's `owner` is its agent and ordering key, and the index refers to it by hash. A message is *unindexed* if it was
@@ -27,18 +27,20 @@ import { type JournalPartContent, partContents } from '../../../runtime/embedded
 import type { Envelope } from '../../../core/protocol/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
 import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
+import { ANY_TYPE, SIGNAL_KEY, unlinkedKey } from '../../../runtime/embedded/store/history/erasure-keys.ts';
 import type { JournalRow } from '../../../runtime/embedded/store/history/journal-rows.ts';
 import { unpackWrites } from '../../../runtime/embedded/store/packing.ts';
-import { recordPages } from '../../../runtime/embedded/pages.ts';
+import { pages, recordPages } from '../../../runtime/embedded/pages.ts';
 import type { LinkKind } from '../engine/core/retention/user-index.ts';
 import { entityRequestType } from '../engine/core/entities.ts';
 import type { StoredOutline } from '../inspect/source.ts';
-import { findEnvelope, FEW_IDS, idsOfContent, idsOfEntry, mentionTest } from './ownership.ts';
+import { findEnvelope, FEW_IDS, idsOfContent, idsOfEntry, idsOfRecord, mentionTest } from './ownership.ts';
 import { findSignal, NO_TRACES, SignalOwners } from './signals.ts';
-import { USER_KEYED_TABLES } from './tables.ts';
+import { findMessageTable, USER_KEYED_TABLES } from './tables.ts';
 import type { Links, Subject } from './types.ts';
 
 const PAGE = 1000;
+const KEYS_PAGE = 10_000;
 /**
  * The bytes with which a write to an agent's state starts in the packed writes of a commit. `INDEX_WRITE` is the same for the
  * user index.
@@ -62,6 +64,19 @@ export interface FoundState {
 
 export async function* scanRecords(store: ErasableStore, [room, table]: TableName, prefix = ''): AsyncGenerator<StoredWrite> {
   for await (const page of recordPages(PAGE, (range) => store.records({ room, table, prefix, ...range }))) yield* page;
+}
+
+/** Like `scanRecords`, but reads only the values of the wanted keys. No key of the table may be empty. */
+async function* findRecords(
+  store: ErasableStore,
+  name: TableName,
+  isWanted: (key: string) => boolean,
+): AsyncGenerator<StoredWrite> {
+  const [room, table] = name;
+  for await (const page of pages<string>((last = '') => store.keys(name, last, KEYS_PAGE), KEYS_PAGE)) {
+    const keys = page.filter(isWanted);
+    while (keys.length > 0) yield* await store.records({ room, table, keys: keys.splice(0, PAGE) });
+  }
 }
 
 export async function storedOutline(store: Pick<ErasableStore, 'records'>): Promise<StoredOutline | null> {
@@ -96,6 +111,8 @@ export class UserData {
   /** Caches, by owner, whether a state is linked to the user. */
   readonly #isLinked = new Map<string, boolean>();
   readonly #relevantIds: Set<string>;
+  /** The keys of the history index under which the user's data is listed. */
+  readonly #historyKeys: Set<string>;
   #outline: Promise<StoredOutline | null> | undefined;
 
   /** `fields` maps a contract type to the field that names the user. */
@@ -110,6 +127,9 @@ export class UserData {
     this.#causes = new Set([...subject.cause, ...sender]);
     this.#states = new Set(subject.state);
     this.#relevantIds = new Set([...subject.message, ...this.#causes, ...reader, ...target]);
+    const unlinked = [...Object.keys(fields), ANY_TYPE].map(unlinkedKey);
+    this.#historyKeys = new Set([subject.user, ...this.#relevantIds, ...this.#states, ...unlinked]);
+    if (target.length > 0) this.#historyKeys.add(SIGNAL_KEY);
   }
 
   /** The key of the index record with which an erasure persists `hasUnindexed`. */
@@ -126,7 +146,7 @@ export class UserData {
 
   async *records(tables: readonly TableName[]): AsyncGenerator<readonly [StoredWrite, Relation]> {
     for (const table of tables) {
-      for await (const write of scanRecords(this.#store, table)) {
+      for await (const write of this.#candidates(table)) {
         // Skip a record of the flow actor if it mentions no known id, since a text search is cheaper than parsing. The host's own
         // records are always parsed, because an envelope in them can name the user without such an id.
         if (write.room === FLOW_ACTOR && this.#relevantIds.size <= FEW_IDS && !this.#isMentionedIn(write)) continue;
@@ -139,14 +159,15 @@ export class UserData {
   /** The records that have the user's hash in their key, such as their daily spending. */
   async *keyedRecords(): AsyncGenerator<StoredWrite> {
     for (const table of USER_KEYED_TABLES) {
-      for await (const write of scanRecords(this.#store, [FLOW_ACTOR, table])) if (this.#hasUserInKey(write)) yield write;
+      yield* findRecords(this.#store, [FLOW_ACTOR, table], (key) => this.#hasUserInKey({ table, key, value: '' }));
     }
   }
 
   async states(): Promise<FoundState[]> {
     const found = new Map<string, StoredWrite[]>();
-    for await (const part of this.#states.size === 0 ? [] : scanRecords(this.#store, [FLOW_ACTOR, STATE_TABLE])) {
-      if (this.#isLinkedState(part)) found.set(stateRecordOwner(part), [...(found.get(stateRecordOwner(part)) ?? []), part]);
+    const isLinked = (key: string): boolean => this.#isLinkedState({ room: FLOW_ACTOR, table: STATE_TABLE, key });
+    for await (const part of this.#states.size === 0 ? [] : findRecords(this.#store, [FLOW_ACTOR, STATE_TABLE], isLinked)) {
+      found.set(stateRecordOwner(part), [...(found.get(stateRecordOwner(part)) ?? []), part]);
     }
     return Array.from(found, ([owner, parts]) => ({ owner, parts }));
   }
@@ -189,7 +210,7 @@ export class UserData {
     // the user index.
     const mayBeUnindexed = ({ inputs, writes }: JournalRow): boolean =>
       !asBuffer(writes).includes(INDEX_WRITE) && types.some((type) => asBuffer(inputs).includes(type));
-    for await (const page of this.#store.journal()) {
+    for await (const page of this.#store.journal(this.#historyKeys)) {
       for (const row of page) {
         // With encryption, ids cannot be found by a text search, so every row is a candidate.
         const mayMatch =
@@ -214,7 +235,8 @@ export class UserData {
     readonly body: Json;
     readonly relation: Relation;
   }> {
-    for await (const page of this.#store.entries(mentionTest(this.#relevantIds, [this.#subject.user]))) {
+    const mentions = mentionTest(this.#relevantIds, [this.#subject.user]);
+    for await (const page of this.#store.entries(mentions, this.#historyKeys)) {
       for (const { index, header, body: bytes } of page) {
         const body = Object(JSON.parse(asBuffer(bytes!).toString())) as Readonly<Record<string, Json>>;
         const isOwnSchedule = 'schedule' in body && body['user'] === this.#subject.user;
@@ -240,7 +262,7 @@ export class UserData {
     if (idleStates.some(([owner]) => this.#states.has(hashStateOwner(owner)))) return 'own';
     const envelope = findEnvelope(content);
     if (envelope !== null && !this.ids.has(envelope.id) && this.#namesUser(envelope)) {
-      for (const set of [this.ids, this.#relevantIds]) set.add(envelope.id);
+      for (const set of [this.ids, this.#relevantIds, this.#historyKeys]) set.add(envelope.id);
     }
     const relation = this.#relationTo(idsOfContent(content));
     if (relation === 'own') return relation;
@@ -248,6 +270,14 @@ export class UserData {
     if (signal !== null && this.signals.isOwn(signal)) return 'signal';
     // A reader keeps what cannot quote the user's signal: its own input, and the signals of others.
     return relation === 'reader' && (signal !== null || envelope !== null || isMessageItself(content)) ? null : relation;
+  }
+
+  /** The tables of finished messages are the large ones. In most of them, the key tells whose a record is. */
+  #candidates([room, table]: TableName): AsyncGenerator<StoredWrite> {
+    const { lifetime, idIn } = findMessageTable({ room, table })!;
+    if (lifetime !== 'finished' || !idIn.startsWith('key')) return scanRecords(this.#store, [room, table]);
+    const isRelated = (key: string): boolean => this.#relationTo(idsOfRecord({ room, table, key, value: '' })) !== null;
+    return findRecords(this.#store, [room, table], isRelated);
   }
 
   /** Whether it is a `StateReplacement` of one of the user's states, or the record that the actor has read for that. */
@@ -276,7 +306,7 @@ export class UserData {
     return user !== undefined && time <= this.#subject.at && userHash(user) === this.#subject.user;
   }
 
-  #hasUserInKey({ table, key, value }: RecordWrite): boolean {
+  #hasUserInKey({ table, key, value }: Pick<RecordWrite, 'table' | 'key' | 'value'>): boolean {
     return USER_KEYED_TABLES.includes(table) && value !== null && key.includes(`/${this.#subject.user}/`);
   }
 

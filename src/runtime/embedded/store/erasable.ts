@@ -6,13 +6,16 @@ import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { LedgerEntry, StoredWrite, StoreQuery } from '../../../core/ports/index.ts';
+import type { LedgerEntry, StoredWrite, StoreQuery, TableName } from '../../../core/ports/index.ts';
 import { type Blobs, fileBlobs } from '../blobs.ts';
 import type { StoreCipher } from '../crypto/store-cipher.ts';
 import { transaction } from '../transaction.ts';
 import { type HostRow, storeError } from './database.ts';
 import { decodeReads, encryptForStore, encryptTextForStore } from './encryption.ts';
+import { hasArchive } from '../../../migrations/runtime/embedded/store-layouts.ts';
+import { COMPLETE_MARKS, rowsWithKeys } from './history/erasure-keys.ts';
 import { asBuffer } from './history/history-blocks.ts';
+import { blocksWith } from './history/history-index.ts';
 import { type Cursor, onPruneThread, rowsAfter } from './history/history.ts';
 import { type ErasedParts, withoutParts } from './history/journal-parts.ts';
 import {
@@ -43,15 +46,23 @@ export interface ErasableStore {
   readonly cipher: StoreCipher | null;
   readonly blobs: Pick<Blobs, 'get'>;
   records(query: StoreQuery): Promise<readonly StoredWrite[]>;
-  /** Yields all journal rows in order. */
-  journal(): AsyncIterable<readonly JournalRow[]>;
+  /** Lists up to `limit` keys of a table that follow the key `after`, in order, without reading their values. */
+  keys(table: TableName, after: string, limit: number): Promise<readonly string[]>;
+  /**
+   * Yields journal rows in order: all of them, or at least those that have one of the `keys` of `erasure-keys.ts`. A key that is
+   * added to the set meanwhile applies to the later rows.
+   */
+  journal(keys?: ReadonlySet<string>): AsyncIterable<readonly JournalRow[]>;
   /**
    * Yields the ledger entries whose bodies pass `mayMatch`. To skip entries in bulk, `mayMatch` may also be called with several
-   * bodies concatenated.
+   * bodies concatenated. With `keys`, which are message ids and users' hashes, it may omit the entries that have none of them.
    */
-  entries(mayMatch: (bodies: Buffer) => boolean): AsyncIterable<readonly Pick<LedgerEntry, 'index' | 'header' | 'body'>[]>;
+  entries(
+    mayMatch: (bodies: Buffer) => boolean,
+    keys?: ReadonlySet<string>,
+  ): AsyncIterable<readonly Pick<LedgerEntry, 'index' | 'header' | 'body'>[]>;
   /**
-   * Erases the given parts (single inputs and writes) from the journal. Call it after reading `journal()` to its end, and only
+   * Erases the given parts (single inputs and writes) from the journal. Call it only
    * once the ledger records the erasure. It is idempotent.
    */
   eraseParts(parts: ErasedParts): Promise<void>;
@@ -72,26 +83,44 @@ export interface ErasableStore {
 export function sqliteErasable(path: string, store: Pick<SqliteStore, 'scrub' | 'openedAt'>): ErasableStore {
   /**
    * Older journal rows are archived in compressed blocks, and the blocks that cover the same commits form a numbered group. For
-   * each group that `journal()` has read, this has the position of its last row, so that `eraseParts` can skip unaffected groups.
+   * each group that `journal()` has read, this has the position of its last row, which tells `eraseParts` where to look first.
    */
   const groupEnds = new Map<number, Position>();
   return {
     cipher: null,
     blobs: fileBlobs(join(dirname(path), 'blobs')),
     records: (query) => nextTurn().then(() => queryStore(path, [query])[0]!),
-    async *journal() {
+    async keys([room, table], after, limit) {
+      await nextTurn();
+      const sql = `SELECT json_group_array(key) AS keys FROM (
+        SELECT key FROM main.record WHERE (realm, host) = (SELECT realm, host FROM host) AND room = ? AND "table" = ? AND key > ?
+        ORDER BY key LIMIT ?)`;
+      const { keys } = withSnapshot(path, (database) => database.prepare(sql).get(room, table, after, limit)!);
+      return JSON.parse(String(keys)) as string[];
+    },
+    async *journal(keys) {
+      const groups = keys && new WantedGroups(keys);
       for (let cursor: Cursor | null = { ...START, group: 0 }; cursor !== null; await nextTurn()) {
-        const after: Cursor = cursor;
-        const { rows, next } = withSnapshot(path, (database) => rowsAfter(database, ALL_TIME, after));
-        if (next !== null && next.group > after.group) groupEnds.set(next.group, next);
+        const last: Cursor = cursor;
+        const { after, rows, next } = withSnapshot(path, (database) => {
+          const start: Cursor = { ...last, group: groups?.skipAfter(database, last.group) ?? last.group };
+          return { after: start, ...rowsAfter(database, ALL_TIME, start) };
+        });
+        const isArchived = next !== null && next.group > after.group;
+        if (isArchived) groupEnds.set(next.group, next);
         cursor = next;
-        yield rows;
+        if (isArchived || keys === undefined) yield rows;
+        else yield* rowsWithKeys(rows, keys);
       }
     },
-    async *entries(mayMatch) {
+    async *entries(mayMatch, keys) {
+      let skipped: ReadonlySet<number> | undefined;
       for (let from: number | null = 0; from !== null; await nextTurn()) {
         const start: number = from;
-        const { found, next } = withSnapshot(path, (database) => entriesFrom(database, start, mayMatch));
+        const { found, next } = withSnapshot(path, (database) => {
+          skipped ??= keys === undefined ? new Set() : blocksWithout(database, keys);
+          return entriesFrom(database, start, mayMatch, skipped);
+        });
         from = next;
         yield found;
       }
@@ -122,16 +151,53 @@ export function sqliteErasable(path: string, store: Pick<SqliteStore, 'scrub' | 
   };
 }
 
+/** The archive blocks that certainly have none of the keys. */
+function blocksWithout(database: DatabaseSync, keys: ReadonlySet<string>): ReadonlySet<number> {
+  if (!hasArchive(database)) return new Set();
+  const [first, second] = COMPLETE_MARKS.map((mark) => new Set(blocksWith(database, [mark])));
+  const matching = new Set(blocksWith(database, keys));
+  return new Set([...first!].filter((block) => second!.has(block) && !matching.has(block)));
+}
+
+/** Finds the archived groups that may have one of the keys. It searches the index again when the set has grown. */
+class WantedGroups {
+  readonly #keys: ReadonlySet<string>;
+  #keyCount = -1;
+  #skipped: ReadonlySet<number> = new Set();
+
+  constructor(keys: ReadonlySet<string>) {
+    this.#keys = keys;
+  }
+
+  /** Returns the last of the groups that follow `group` and need not be read, or `group` itself. */
+  skipAfter(database: DatabaseSync, group: number): number {
+    if (!hasArchive(database)) return group;
+    if (this.#keyCount !== this.#keys.size) this.#skipped = blocksWithout(database, this.#keys);
+    this.#keyCount = this.#keys.size;
+
+    let last = group;
+    const blocks = database.prepare('SELECT id, first, live FROM archive WHERE kind IN (1, 2) AND first > ? ORDER BY first');
+    for (const { id, first, live } of blocks.iterate(group)) {
+      if (live !== 0 && !this.#skipped.has(Number(id))) return Number(first) - 1;
+      last = Number(first);
+    }
+    return last;
+  }
+}
+
 /** Returns the matching entries of one page of the ledger, and the index at which the next page starts, or null at the end. */
 function entriesFrom(
   database: DatabaseSync,
   from: number,
   mayMatch: (bodies: Buffer) => boolean,
+  skippedBlocks: ReadonlySet<number>,
 ): { readonly found: readonly LedgerEntry[]; readonly next: number | null } {
   const owner = database.prepare('SELECT realm, host FROM host').get() as unknown as HostRow;
   const found: LedgerEntry[] = [];
-  for (const row of new Segments(database, owner).rows(from)) {
-    if (row.first >= from + ENTRIES_PER_PAGE) return { found, next: row.first };
+  let read = 0;
+  for (const row of new Segments(database, owner).rows(from, skippedBlocks)) {
+    if (row.first > from && read >= ENTRIES_PER_PAGE) return { found, next: row.first };
+    read += row.count;
     if (row.pruned || row.first + row.count <= from || !mayMatch(asBuffer(row.bodies))) continue;
     for (const entry of segmentEntries(row, owner)) {
       if (entry.body !== null && mayMatch(asBuffer(entry.body))) found.push(copyEntry(entry));
@@ -152,7 +218,9 @@ async function rewriteJournal(
   // Each item of `parts` is a row's incarnation, sequence and class, followed by the indexes of the parts to erase from that row.
   const partsByRow = new Map(parts.map((one) => [one.slice(0, 3).join(), one.slice(3)]));
   const erase = (row: JournalRow): JournalRow | null => {
-    const positions = partsByRow.get([row.incarnation, row.sequence, row.class].join());
+    const rowKey = [row.incarnation, row.sequence, row.class].join();
+    const positions = partsByRow.get(rowKey);
+    partsByRow.delete(rowKey);
     return positions === undefined ? null : withoutParts(row, positions);
   };
   const byKey = '(realm, host) = (SELECT realm, host FROM host) AND incarnation = ? AND sequence = ? AND class = ?';
@@ -174,18 +242,20 @@ async function rewriteJournal(
       );
     }
   });
-  let remainingCommits = parts.map(([incarnation, sequence]) => ({ incarnation, sequence }));
-  // Visit the archived groups in order. `first` is a group's number, and kinds 1 and 2 are journal blocks. `remainingCommits` are
-  // the commits to erase that come after the groups visited so far. If a group's end is known and that list does not shrink, the
-  // group has none of them and is skipped.
-  for (const { first } of database.prepare('SELECT DISTINCT first FROM archive WHERE kind > 0 ORDER BY first').all()) {
-    const end = groupEnds.get(Number(first));
-    const countBefore = remainingCommits.length;
-    if (end !== undefined) remainingCommits = remainingCommits.filter((one) => comparePositions(one, end) > 0);
-    if (countBefore === 0 || (end !== undefined && remainingCommits.length === countBefore)) continue;
+  // A row is usually in the first group that was read and does not end before it. One that was archived since is in a new group.
+  const ends = [...groupEnds].toSorted(([a], [b]) => a - b);
+  const likely = parts.flatMap(
+    ([incarnation, sequence]) => ends.find(([, end]) => comparePositions({ incarnation, sequence }, end) <= 0)?.[0] ?? [],
+  );
+  const newestFirst = database.prepare('SELECT DISTINCT first FROM archive WHERE kind > 0 ORDER BY first DESC').all();
+  for (const group of new Set([...likely, ...newestFirst.map(({ first }) => Number(first))])) {
+    if (partsByRow.size === 0) return;
     transaction(database, () => {
-      for (const { id } of database.prepare('SELECT id FROM archive WHERE kind IN (1, 2) AND first = ?').all(first!)) {
-        const { bytes, data } = packJournalBlock(readJournalBlock(database, Number(id)).map((row) => erase(row) ?? row));
+      for (const { id } of database.prepare('SELECT id FROM archive WHERE kind IN (1, 2) AND first = ?').all(group)) {
+        const rowsLeft = partsByRow.size;
+        const rows = readJournalBlock(database, Number(id)).map((row) => erase(row) ?? row);
+        if (partsByRow.size === rowsLeft) continue;
+        const { bytes, data } = packJournalBlock(rows);
         updateBlock!.run(bytes, encryptForStore(database, data), id!);
       }
     });

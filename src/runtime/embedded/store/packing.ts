@@ -283,6 +283,24 @@ export function unpackWritesTo(tables: readonly string[], packed: Uint8Array): R
   return writes;
 }
 
+/** Visits the writes of a journal row, and decodes a value only on request. */
+export function eachPackedWrite(
+  packed: Uint8Array,
+  visit: (table: string, key: string, readValue: () => string | null) => void,
+): void {
+  const bytes = Buffer.from(packed.buffer, packed.byteOffset, packed.byteLength);
+  let valueAt = 0;
+  let size = 0;
+  const readValue = (): string | null => (size === DELETE ? null : bytes.toString('utf8', valueAt, valueAt + size));
+  for (let at = 0; at < bytes.length; at = valueAt + (size === DELETE ? 0 : size)) {
+    const tableAt = at + WRITE_BYTES + bytes.readUInt32LE(at + 4);
+    const keyAt = tableAt + bytes.readUInt32LE(at + 8);
+    valueAt = keyAt + bytes.readUInt32LE(at + 12);
+    size = bytes.readUInt32LE(at + 16);
+    visit(bytes.toString('latin1', tableAt, keyAt), bytes.toString('utf8', keyAt, valueAt), readValue);
+  }
+}
+
 function decodeWrite(bytes: Buffer, from: number): readonly [PackedWrite, end: number] {
   let at = from + WRITE_BYTES;
   const { buffer, byteOffset } = bytes;

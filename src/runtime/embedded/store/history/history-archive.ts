@@ -12,6 +12,7 @@ import type { DatabaseSync } from 'node:sqlite';
 import { LEDGER_HEADER_BYTES } from '../../../../core/protocol/ledger.ts';
 import { readStoreLayout, SHARED_BLOCKS_LAYOUT } from '../database.ts';
 import { encryptForStore } from '../encryption.ts';
+import { addEntryUsers, addErasureKeys, COMPLETE_MARKS } from './erasure-keys.ts';
 import { asBuffer, JOURNAL_BLOCK, LEDGER_BLOCK, type PackedBlock, WINDOW_BLOCK } from './history-blocks.ts';
 import { addEntryKeys, addInputKeys, indexBlock } from './history-index.ts';
 import {
@@ -25,7 +26,8 @@ import {
   storedRows,
   wholeInputs,
 } from './journal-rows.ts';
-import { releaseJournalRows } from '../large-values.ts';
+import { DIGESTED_REALM } from './journal.ts';
+import { expanded, releaseJournalRows } from '../large-values.ts';
 import { hasLargeValues } from '../packing.ts';
 import { packSegments, type SegmentRow } from '../ledger/segment-blocks.ts';
 
@@ -101,14 +103,12 @@ export function archiveRows(database: DatabaseSync, { realm, host }: Owner, byte
   const group = Number(database.prepare('SELECT coalesce(max(id), 0) + 1 AS id FROM archive').get()!['id']);
   addJournalBlock(
     database,
-    JOURNAL_BLOCK,
-    group,
+    { kind: JOURNAL_BLOCK, first: group, realm },
     journal.filter((row) => row.class === 0),
   );
   const windowBytes = addJournalBlock(
     database,
-    WINDOW_BLOCK,
-    group,
+    { kind: WINDOW_BLOCK, first: group, realm },
     journal.filter((row) => row.class !== 0),
   );
   const archived = 'realm = ? AND host = ? AND (incarnation, sequence) <= (?, ?)';
@@ -155,10 +155,11 @@ export function dropOldestWindow(database: DatabaseSync): number {
 }
 
 function addLedgerBlock(database: DatabaseSync, rows: readonly SegmentRow[]): void {
-  const keys = new Set<string>();
+  const keys = new Set(COMPLETE_MARKS);
   const times = new TimeRange();
   for (const { headers, bodies } of rows) {
     addEntryKeys(headers, bodies, keys);
+    addEntryUsers(bodies, keys);
     const bytes = asBuffer(headers);
     // An entry's time is in bytes 18 to 23 of its header.
     for (let at = 0; at + LEDGER_HEADER_BYTES <= bytes.length; at += LEDGER_HEADER_BYTES) times.add(bytes.readUIntBE(at + 18, 6));
@@ -168,20 +169,30 @@ function addLedgerBlock(database: DatabaseSync, rows: readonly SegmentRow[]): vo
 }
 
 /** Adds a journal or window block, and returns its uncompressed size. */
-function addJournalBlock(database: DatabaseSync, kind: number, first: number, rows: readonly StoredRow[]): number {
+function addJournalBlock(
+  database: DatabaseSync,
+  { kind, first, realm }: Pick<BlockMetadata, 'kind' | 'first'> & Pick<Owner, 'realm'>,
+  rows: readonly StoredRow[],
+): number {
   if (rows.length === 0) return 0;
-  const keys = new Set<string>();
+  const isFleet = realm === DIGESTED_REALM;
+  const keys = new Set(isFleet ? COMPLETE_MARKS : []);
   const times = new TimeRange();
   for (const row of rows) {
     try {
-      const { inputs, at } = parseInputs({ ...row, inputs: wholeInputs(row) });
+      const { shared } = row;
+      const writes = shared === undefined ? row.writes : expanded(row.writes, shared.writes, shared.load);
+      const whole = { ...row, inputs: wholeInputs(row), writes };
+      const { inputs, at } = parseInputs(whole);
       if (at !== undefined) times.add(at);
       for (const input of inputs) {
         addInputKeys(input, keys);
         times.add(input.at);
       }
+      if (isFleet) addErasureKeys(whole, keys, null, { inputs });
     } catch {
       // A damaged row is archived unchanged and unindexed. It is reported when it is read.
+      for (const mark of COMPLETE_MARKS) keys.delete(mark);
     }
   }
   const packed = packJournalBlock(rows);

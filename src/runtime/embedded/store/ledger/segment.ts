@@ -411,10 +411,10 @@ export class Segments {
     return found;
   }
 
-  /** Yields rows in order, starting at or shortly before an entry. Fully pruned blocks are skipped. */
-  *rows(index: number): Generator<SegmentRow> {
+  /** Yields rows in order, starting at or shortly before an entry. Fully pruned blocks are skipped, as are `skippedBlocks`. */
+  *rows(index: number, skippedBlocks?: ReadonlySet<number>): Generator<SegmentRow> {
     for (const block of this.#hasArchive ? ledgerBlocks(this.#database, index, true) : []) {
-      yield* readSegments(this.#database, block);
+      if (skippedBlocks?.has(block) !== true) yield* readSegments(this.#database, block);
     }
     yield* this.#selectRowsAfter.iterate(
       this.#owner.realm,

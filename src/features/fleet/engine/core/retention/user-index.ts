@@ -16,12 +16,14 @@
  *   swept                        when a retention last searched for entries that lead to no data; those have the value false
  *   output-marks                 for a retention: the number of the last output at a few points in time
  */
-import { canonicalJson, type Json, sha256Hex, splitScopedKey } from '../../../../../core/kernel/index.ts';
+import { canonicalJson, hashStateOwner, type Json, sha256Hex, splitScopedKey } from '../../../../../core/kernel/index.ts';
 import type { Envelope } from '../../../../../core/protocol/index.ts';
 import { userHash } from '../../../../../core/protocol/user-key.ts';
 import { decodeInputOptions } from '../input-options.ts';
 import type { FlowMessage } from '../handlers/run-payload.ts';
 import type { Effects } from '../tables.ts';
+
+export { hashStateOwner };
 
 export const USER_TABLE = 'user';
 
@@ -88,10 +90,6 @@ export function userPrefix(hash: string): string {
 
 export function writersPrefix(ownerHash: string): string {
   return `writer/${ownerHash}/`;
-}
-
-export function hashStateOwner(owner: string): string {
-  return sha256Hex(owner).slice(0, 40);
 }
 
 export function linkToUser(user: string, kind: LinkKind, name: string, out: Effects): void {

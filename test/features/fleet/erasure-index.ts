@@ -1,0 +1,125 @@
+// An erasure reads only the blocks of the history that concern its user, for any place of a fleet.
+import { expect, it } from 'vitest';
+import { userHash } from '../../../src/core/protocol/user-key.ts';
+import { agent, defineContract, fleet, Type } from '../../../src/entry/fleet.ts';
+import { searchTraces } from '../../../src/features/fleet/users/traces.ts';
+import { readLinks, storedOutline, UserData } from '../../../src/features/fleet/users/user-data.ts';
+import { MESSAGE_TABLES } from '../../../src/features/fleet/users/tables.ts';
+import { expectVerified } from './erasure.ts';
+
+const text = Type.Object({ who: Type.String(), text: Type.String() });
+const Say = defineContract('say', text, { user: 'who', orderingKey: 'who' });
+const Other = defineContract('other', text, { user: 'who' });
+const Reply = defineContract('reply', text, { user: 'who' });
+const Case = defineContract('case', Type.Object({}));
+const Said = defineContract('said', Type.Object({ text: Type.String() }));
+const oldContract = (options) => defineContract('old', text, options);
+
+/** With `isOldLinked`, the contract `old` names its user. */
+function shop(isOldLinked = true) {
+  const desk = agent('desk', { offers: [Say], outputs: [Said], state: '' }, async (data, ctx) => {
+    await ctx.step('think', () => (ctx.spend({ tokens: 1 }), data.text));
+    await ctx.write(data.text);
+    ctx.setState(data.text);
+    ctx.emit(Said, { text: data.text });
+  });
+  const others = agent('others', { offers: [Other, oldContract(isOldLinked ? { user: 'who' } : {})] }, (data) => data.text);
+  const cases = agent('cases', { offers: [Case] }, async (_, ctx) => {
+    const reply = await ctx.waitForSignal(Reply);
+    await ctx.waitForSignal('go');
+    await ctx.step('think', () => reply.text);
+  });
+  return fleet({ name: 'shop', agents: [desk, others, cases] });
+}
+
+/** Adds about 1 MB of other users' history for each round, which is an archive block. */
+async function addHistory(app, rounds) {
+  for (let batch = 0; batch < rounds * 8; batch++) {
+    const call = (i) => app.call(Other, { who: `user ${batch} ${i}`, text: 'y'.repeat(3000) });
+    await Promise.all(Array.from({ length: 8 }, (_, i) => call(i)));
+  }
+}
+
+/** Searches like an erasure. Returns what it has found, and how much it has read. Without `usesIndex`, it reads everything. */
+async function search(store, usesIndex = true) {
+  const read = { rows: 0, entries: 0, records: 0 };
+  const counting = {
+    ...store,
+    async records(query) {
+      const records = await store.records(query);
+      if (query.table !== 'event') read.records += records.length; // that table is a ring of a fixed size
+      return records;
+    },
+    async *journal(keys) {
+      for await (const rows of store.journal(usesIndex ? keys : undefined)) {
+        read.rows += rows.length;
+        yield rows;
+      }
+    },
+    entries: (mayMatch, keys) => store.entries((bodies) => (read.entries++, mayMatch(bodies)), usesIndex ? keys : undefined),
+  };
+  const user = userHash('ann');
+  const { users } = await storedOutline(store);
+  const subject = { user, at: Date.now(), ...(await readLinks(store, user)) };
+  const data = new UserData(counting, { ...subject, traces: await searchTraces(counting, subject, users) }, users);
+  const found = {
+    rows: await Array.fromAsync(data.rows(), ({ incarnation, sequence }) => `${incarnation}/${sequence}`),
+    entries: await Array.fromAsync(data.entries(), ({ index }) => index),
+    records: await Array.fromAsync(data.records(MESSAGE_TABLES), ([{ table }]) => table),
+  };
+  return { read, found };
+}
+
+/**
+ * A place has one partition. `indexed()` indexes its history, and returns its `ErasableStore`.
+ * `dropKeys()` leaves the blocks without the keys of erasures, as a release that lacks them does.
+ */
+export function erasureIndexTests(newPlace) {
+  it("reads no more after other users' history has grown, and finds what a full scan finds", async () => {
+    const place = await newPlace();
+    const app = await place.open(shop());
+    await app.call(Say, { who: 'ann', text: 'Quixobar' });
+    await addHistory(app, 3);
+    const before = await search(await place.indexed());
+    await addHistory(app, 9);
+    const store = await place.indexed();
+    const after = await search(store);
+    const full = await search(store, false);
+
+    expect(after.found).toEqual(full.found);
+    expect(after.found.records).toEqual(expect.arrayContaining(['result', 'chunk', 'output']));
+    expect(after.read.rows).toBeLessThanOrEqual(before.read.rows);
+    expect(after.read.records).toBe(before.read.records);
+    // The newest entries are not indexed yet.
+    expect(after.read.entries).toBeLessThan(full.read.entries / 2);
+  });
+
+  it.each(['has', 'lacks'])(
+    'erases messages, signals and unlinked messages from blocks whose index %s their keys',
+    async (has) => {
+      const place = await newPlace();
+      const earlier = await place.open(shop(false));
+      await earlier.call(oldContract({}), { who: 'ann', text: 'Quixobar unlinked' });
+      await addHistory(earlier, 2);
+      await earlier.close();
+      const app = await place.open(shop());
+      const { id } = await app.send(Case, {});
+      await app.signal(id, Reply, { who: 'ann', text: 'Quixobar reply' });
+      await addHistory(app, 2);
+      await app.signal(id, 'go');
+      await app.result(id);
+      await app.call(Say, { who: 'ann', text: 'Quixobar message' });
+      await app.call(Say, { who: 'bob', text: 'Zanzubar' });
+      await addHistory(app, 2);
+      await app.close();
+      await place.indexed();
+      if (has === 'lacks') await place.dropKeys();
+
+      const reopened = await place.open(shop());
+      await reopened.forgetUser('ann');
+      expect(await place.holders('Quixobar')).toEqual([]);
+      expect(await place.holders('Zanzubar')).not.toEqual([]);
+      await expectVerified(place);
+    },
+  );
+}
