@@ -66,11 +66,11 @@ describe('a simulated run', () => {
     expect(gate).toEqual({ ms: 10_000, measured: 1, checks: 1 });
     expect(attempts).toEqual({ p50: 8, p90: 8 });
     expect(wouldLand).toEqual({ p50: 8, p10: 8 });
-    // Eight times a minute and a check of 9 to 11 s, after a baseline of two checks.
+    // Eight times a minute and a check of 9 to 11 s, after a baseline of one.
     expect(makespanMs.p50).toBeGreaterThan(8 * 69_000);
     expect(makespanMs.p90).toBeLessThan(8 * 72_000 + 25_000);
     expect(wouldLandInTime.p50).toBe(8);
-    expect(runRehearsal(prepared(CHAIN, { wallTime: 300_000 }), { 'npm test': 10_000 }, CERTAIN).wouldLandInTime.p50).toBe(3);
+    expect(runRehearsal(prepared(CHAIN, { wallTime: 300_000 }), { 'npm test': 10_000 }, CERTAIN).wouldLandInTime.p50).toBe(4);
   });
 
   it('recommends a number of agents from the dependencies and the duration of the checks', () => {

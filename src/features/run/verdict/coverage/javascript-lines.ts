@@ -1,10 +1,11 @@
 /** Finds the executable lines of JavaScript and TypeScript. V8 reports ranges of characters, which include comments and types. */
+import { createRequire } from 'node:module';
 import type ts from 'typescript-classic';
 import { sourceViews } from '../core/screening/source-views.ts';
 
 /** Maps each executable line to the offsets of its first and last word or literal. */
-export async function javascriptLines(path: string, text: string): Promise<Map<number, number[]>> {
-  const source = /\.[cm]?tsx?$/.test(path) ? await withoutTypes(path, text) : text;
+export function javascriptLines(path: string, text: string): Map<number, number[]> {
+  const source = /\.[cm]?tsx?$/.test(path) ? withoutTypes(path, text) : text;
   const { code } = sourceViews(source.replace(/^#!/, '//'), 'javascript');
   const lines = new Map<number, number[]>();
   let start = 0;
@@ -16,8 +17,9 @@ export async function javascriptLines(path: string, text: string): Promise<Map<n
   return lines;
 }
 
-async function withoutTypes(path: string, text: string): Promise<string> {
-  const { default: compiler } = await import('typescript-classic');
+function withoutTypes(path: string, text: string): string {
+  // `import` would first scan the compiler's 9 MB for its exports.
+  const compiler = createRequire(import.meta.url)('typescript-classic') as typeof ts;
   const isType = (node: ts.Node): boolean =>
     (compiler.isTypeNode(node) && !compiler.isExpressionWithTypeArguments(node)) ||
     compiler.isInterfaceDeclaration(node) ||

@@ -42,7 +42,7 @@ export async function nodeCollector(input: CollectorInput): Promise<Collector> {
   const targets = new Map<string, Target>();
   const usesV8 = !/^(?:jest|vitest)$/.test(runnerOf(input.check) ?? '');
   for (const file of input.files) {
-    const offsets = usesV8 ? await javascriptLines(file.path, file.text) : new Map<number, number[]>();
+    const offsets = usesV8 ? javascriptLines(file.path, file.text) : new Map<number, number[]>();
     targets.set(join(input.root, file.path), {
       ...file,
       offsets,
@@ -107,7 +107,7 @@ class NodeCollector implements Collector {
       const { path, text, present } = target;
       const isUnloaded = present === null && this.#runners.reportsOnlyIfLoaded(path) && hasReport && !reported.has(path);
       const lines =
-        isUnloaded && /[jt]sx?$/.test(path) && !text.includes('ignore file') ? await javascriptLines(path, text) : null;
+        isUnloaded && /[jt]sx?$/.test(path) && !text.includes('ignore file') ? javascriptLines(path, text) : null;
       observed.set(
         path,
         lines === null ? this.#observe(target) : { executable: new Set(lines.keys()), ran: new Set(), doubt: null },
