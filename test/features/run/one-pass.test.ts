@@ -3,6 +3,7 @@ import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { detectSandbox } from '../../../src/runtime/embedded/index.ts';
 import { scratchProject } from '../../manual/examples.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { outcome, project } from './checks/changes.ts';
@@ -112,6 +113,29 @@ describe('a run', { timeout: 300_000 }, () => {
     ]);
   });
 });
+
+it.runIf(process.platform === 'linux' && (await detectSandbox()).mode === 'full')(
+  'in a sandbox (full), a run starts its task before its baseline has ended, unless it is the first',
+  { timeout: 300_000 },
+  async () => {
+    const { at } = repository({ 'wait.sh': 'test -e new.md || sleep 3\n', 'skein.yaml': 'checks: [sh wait.sh]\n' });
+    const startsEarly = async () => {
+      const words = ['run', '-m', 'Write', '--agent', 'sh:echo new > new.md'];
+      const { code, err } = await skeinInProcess(at.directory, words, at.env);
+      expect(code, err).toBe(0);
+      const events = err
+        .trim()
+        .split('\n')
+        .map((line) => JSON.parse(line));
+      const baselineEnd = events.findIndex(({ type }) => type === 'baseline');
+      return events.slice(0, baselineEnd).some(({ type, state }) => type === 'task' && state !== 'waiting');
+    };
+    expect(await startsEarly()).toBe(false);
+    at.write({ 'other.md': 'other\n' });
+    at.commit();
+    expect(await startsEarly()).toBe(true);
+  },
+);
 
 describe('a test that passed in the one run of the baseline', { timeout: 300_000 }, () => {
   const TIDIED = { 'add.mjs': `${ADD}// tidied\n` };

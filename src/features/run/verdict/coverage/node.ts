@@ -106,8 +106,7 @@ class NodeCollector implements Collector {
     for (const target of this.#targets.values()) {
       const { path, text, present } = target;
       const isUnloaded = present === null && this.#runners.reportsOnlyIfLoaded(path) && hasReport && !reported.has(path);
-      const lines =
-        isUnloaded && /[jt]sx?$/.test(path) && !text.includes('ignore file') ? javascriptLines(path, text) : null;
+      const lines = isUnloaded && /[jt]sx?$/.test(path) && !text.includes('ignore file') ? javascriptLines(path, text) : null;
       observed.set(
         path,
         lines === null ? this.#observe(target) : { executable: new Set(lines.keys()), ran: new Set(), doubt: null },
