@@ -24,7 +24,6 @@ interface Client {
 
 const FIGURES = {
   allocatedKb: { name: 'Allocated', unit: 'kB' },
-  cpuMs: { name: 'CPU time', unit: 'ms' },
   records: { name: 'Records written or deleted', unit: '' },
   inputs: { name: 'Inputs to the actor', unit: '' },
   commits: { name: 'Turns that commit', unit: '' },
@@ -65,7 +64,6 @@ async function measure(open: (home: string) => Promise<Client>): Promise<Cost> {
       .filter(({ sequence }) => sequence > before.lastCommit && sequence <= after.lastCommit);
     return {
       allocatedKb: (after.allocatedBytes - before.allocatedBytes) / 1000 / ITEMS,
-      cpuMs: (after.cpuMs - before.cpuMs) / ITEMS,
       records: commits.flatMap(({ writes }) => writes).length / ITEMS,
       inputs: commits.flatMap(({ inputs }) => inputs).length / ITEMS,
       commits: commits.length / ITEMS,

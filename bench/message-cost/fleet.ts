@@ -14,7 +14,6 @@ export interface Totals {
   readonly transactions: number;
   /** The sequence number of the host's last commit. */
   readonly lastCommit: number;
-  readonly cpuMs: number;
 }
 
 let transactions = 0;
@@ -39,9 +38,7 @@ function readTotals(): Totals {
     collectedBytes += beforeGC.heapStatistics.usedHeapSize - afterGC.heapStatistics.usedHeapSize;
   }
   profiler.start();
-
-  const { user, system } = process.cpuUsage();
-  return { allocatedBytes: collectedBytes + heapBytes, transactions, lastCommit, cpuMs: (user + system) / 1000 };
+  return { allocatedBytes: collectedBytes + heapBytes, transactions, lastCommit };
 }
 
 export const ReadTotals = defineContract('totals', Type.Object({}), { result: Type.Unknown() });
