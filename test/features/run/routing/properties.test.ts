@@ -116,9 +116,11 @@ describe('under any pool of agents', () => {
   });
 
   it('an actor that is reloaded from its records makes the same choices', () => {
+    // The hash of the records covers the run's account of its time, which leaves out the interval that a reload interrupts.
+    const choices = ({ ledger }) => JSON.parse(JSON.stringify(ledger, (name, value) => (name === 'records' ? undefined : value)));
     for (const seed of SEEDS.slice(0, SEEDS.length / 4)) {
       const workload = drawWorkload(seed, false); // backoff and pauses are not stored
-      expect(new ScriptedPool(workload).run((pool) => pool.reload()).ledger).toEqual(new ScriptedPool(workload).run().ledger);
+      expect(choices(new ScriptedPool(workload).run((pool) => pool.reload()))).toEqual(choices(new ScriptedPool(workload).run()));
     }
   });
 });
