@@ -344,7 +344,7 @@ export interface VetPayload {
   readonly checks: readonly CheckSpec[];
   readonly setup: string | null;
   readonly baseline: BlobRef;
-  /** The tests and checks whose results differed between two runs of the baseline. */
+  /** The tests and checks whose results differed when the baseline repeated them. */
   readonly unstable: readonly string[];
   /** True if the checks must run one at a time, for example because they share a port or a database. */
   readonly serial: boolean;

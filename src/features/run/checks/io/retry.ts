@@ -14,7 +14,7 @@ import { withRunnerCommand } from './selection/runner-command.ts';
 import { failureNames, testsInState, type Verdict, verdictDifferences } from './verdicts.ts';
 
 export interface RetryRules {
-  /** Checks and tests whose results differed between two runs of the baseline. */
+  /** Checks and tests whose results differed between two runs without the change. */
   readonly unstable: readonly string[];
   /** Whether this verdict would count against the change. */
   readonly blames: (verdict: Verdict) => boolean;
