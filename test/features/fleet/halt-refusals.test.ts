@@ -4,7 +4,8 @@ import { ORDER, Refund, refunds, rejectInput } from './rejections.ts';
 
 it.each([
   ['halt', /: global is HALTED \(halt\/1\)$/],
-  ['freeze', /: global is frozen: no new work starts$/],
+  // The wording depends on whether the host has read the freeze before the request.
+  ['freeze', /: global is (?:frozen: no new work starts|FROZEN \(halt\/1\))$/],
 ])("leaves the author and the reason of a %s out of a program's error", async (command, message) => {
   const place = embeddedPlace();
   const app = await place.open(refunds());
