@@ -7,7 +7,7 @@ import { readLinks, storedOutline, UserData } from '../../../src/features/fleet/
 import { MESSAGE_TABLES } from '../../../src/features/fleet/users/tables.ts';
 import { expectVerified } from './erasure.ts';
 
-const text = Type.Object({ who: Type.String(), text: Type.String() });
+const text = Type.Object({ who: Type.String(), text: Type.String(), team: Type.Optional(Type.String()) });
 const Say = defineContract('say', text, { user: 'who', orderingKey: 'who' });
 const Other = defineContract('other', text, { user: 'who' });
 const Reply = defineContract('reply', text, { user: 'who' });
@@ -15,15 +15,15 @@ const Case = defineContract('case', Type.Object({}));
 const Said = defineContract('said', Type.Object({ text: Type.String() }));
 const oldContract = (options) => defineContract('old', text, options);
 
-/** With `isOldLinked`, the contract `old` names its user. */
-function shop(isOldLinked = true) {
+/** `oldOptions` are those of the contract `old`. */
+function shop(oldOptions = { user: 'who' }) {
   const desk = agent('desk', { offers: [Say], outputs: [Said], state: '' }, async (data, ctx) => {
     await ctx.step('think', () => (ctx.spend({ tokens: 1 }), data.text));
     await ctx.write(data.text);
     ctx.setState(data.text);
     ctx.emit(Said, { text: data.text });
   });
-  const others = agent('others', { offers: [Other, oldContract(isOldLinked ? { user: 'who' } : {})] }, (data) => data.text);
+  const others = agent('others', { offers: [Other, oldContract(oldOptions)] }, (data) => data.text);
   const cases = agent('cases', { offers: [Case] }, async (_, ctx) => {
     const reply = await ctx.waitForSignal(Reply);
     await ctx.waitForSignal('go');
@@ -94,11 +94,27 @@ export function erasureIndexTests(newPlace) {
     expect(after.read.entries).toBeLessThan(full.read.entries / 2);
   });
 
+  it("erases a message that was linked by its contract's earlier user field, and reports it", async () => {
+    const place = await newPlace();
+    const earlier = await place.open(shop({ user: 'team' }));
+    await earlier.call(oldContract({ user: 'team' }), { who: 'ann', team: 'sales', text: 'Quixobar' });
+    await earlier.call(oldContract({ user: 'team' }), { who: 'bob', team: 'sales', text: 'Zanzubar' });
+    await addHistory(earlier, 2);
+    await earlier.close();
+    await (await place.open(shop())).close();
+    await place.indexed();
+
+    const { unreached } = await (await place.open(shop())).forgetUser('ann');
+    expect(await place.holders('Quixobar')).toEqual([]);
+    expect(await place.holders('Zanzubar')).not.toEqual([]);
+    expect(unreached).toEqual([expect.stringContaining('before the contract named a user')]);
+  });
+
   it.each(['has', 'lacks'])(
     'erases messages, signals and unlinked messages from blocks whose index %s their keys',
     async (has) => {
       const place = await newPlace();
-      const earlier = await place.open(shop(false));
+      const earlier = await place.open(shop({}));
       await earlier.call(oldContract({}), { who: 'ann', text: 'Quixobar unlinked' });
       await addHistory(earlier, 2);
       await earlier.close();

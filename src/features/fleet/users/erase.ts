@@ -91,10 +91,10 @@ async function runPhases(holders: Holders, erasure: ErasureNote, options: EraseO
   // The memory must know what the history shows before that history is erased.
   const learned = learnedIds(await requests.all(partitions, { do: 'export', subject, only: 'learned' }));
   if (learned.length > 0) await requests.all(nodes, { do: 'note', erasure, learned });
-  const [erased, nodeResults] = await Promise.all([
-    requests.all(partitions, { do: 'erase', subject }),
-    requests.all(nodes, { do: 'erase', subject: { ...subject, cause: [...subject.cause, ...reader, ...sender] } }),
-  ]);
+  const erased = await requests.all(partitions, { do: 'erase', subject });
+  const hasUnindexed = erased.some((partition) => partition.hasUnindexed === true);
+  const cause = [...subject.cause, ...reader, ...sender];
+  const nodeResults = await requests.all(nodes, { do: 'erase', subject: { ...subject, cause, hasUnindexed } });
   const left = [...new Set([...erased, ...nodeResults, others].flatMap(({ unreached }) => unreached)), ...gaps];
   left.push(...database.filter((name) => !nodeResults.some(({ databases }) => databases?.includes(name))).map(databaseNote));
   const waiting = open.length === 0 ? [] : [openNote(open, isRunning)];

@@ -138,7 +138,8 @@ async function erase(node: NodeData, subject: Subject): Promise<NodeErased> {
  * Returns a predicate that selects the lines of the decision log to delete. The log is only a sample for testing new policies, so
  * it is safe to delete every line that mentions the user's id or the id of one of their messages.
  */
-function decisionTest({ user, message, cause }: Pick<Subject, 'user' | 'message' | 'cause'>): (line: string) => boolean {
+function decisionTest(subject: Pick<Subject, 'user' | 'message' | 'cause' | 'hasUnindexed'>): (line: string) => boolean {
+  const { user, message, cause, hasUnindexed } = subject;
   const mentions = mentionTest(new Set([...message, ...cause]));
   const answers = new Map<string, boolean>();
   const isUser = (literal: string): boolean => {
@@ -152,9 +153,8 @@ function decisionTest({ user, message, cause }: Pick<Subject, 'user' | 'message'
   return (line) => {
     try {
       if (mentions(Buffer.from(line))) return true;
-      // If the line has a `user` field, check only that field. Otherwise every value has to be hashed and compared, which is
-      // slow.
-      const named = /"user":("(?:[^"\\]|\\.)*")/.exec(line)?.[1];
+      // Hashing every value is slow, so check only the line's `user` field, if it has one that can be relied on.
+      const named = hasUnindexed === true ? undefined : /"user":("(?:[^"\\]|\\.)*")/.exec(line)?.[1];
       return (named === undefined ? (line.match(/"(?:[^"\\]|\\.)*"|-?\d[\d.]*/g) ?? []) : [named]).some(isUser);
     } catch {
       return true; // a line that a crash has truncated is deleted

@@ -173,7 +173,8 @@ class PartitionEraser {
       records += await this.#eraseRecords();
       parts = await this.#findParts();
     }
-    if (await this.#data.everHadUnindexed()) this.#unreached.add(UNINDEXED);
+    const hasUnindexed = await this.#data.everHadUnindexed();
+    if (hasUnindexed) this.#unreached.add(UNINDEXED);
     const erased = Array.from(await Array.fromAsync(this.#data.entries()), ({ index }) => index);
     await this.#rememberBlobs();
     // Record the erasure in the ledger before redacting the journal, so that the history verifies wherever a crash interrupts
@@ -192,7 +193,7 @@ class PartitionEraser {
     // parts.
     const journaled = parts.reduce((sum, { length }) => sum + length - 3, 0);
     const counts = { records, journaled, entries: erased.length };
-    return { ...counts, schedules: this.#schedules, blobs: [...this.#blobs], unreached: [...this.#unreached] };
+    return { ...counts, hasUnindexed, schedules: this.#schedules, blobs: [...this.#blobs], unreached: [...this.#unreached] };
   }
 
   /**

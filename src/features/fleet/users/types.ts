@@ -106,6 +106,8 @@ export interface Subject extends Links {
   readonly common?: boolean;
   /** Absent in the deletion of a chat, which does not follow signals or calls. */
   readonly traces?: Traces;
+  /** Set for nodes, if some of the user's messages were linked to another user or to none. */
+  readonly hasUnindexed?: boolean;
 }
 
 /**
@@ -223,6 +225,8 @@ export interface Erased {
   /** The names of the deleted schedules. A node of a lower format omits them. */
   readonly schedules?: readonly string[];
   readonly unreached: readonly string[];
+  /** Whether some of the user's messages were linked to another user or to none. */
+  readonly hasUnindexed?: boolean;
 }
 
 /** One stored copy of a signal. `origin` identifies the sending, and is null for the later copies. */

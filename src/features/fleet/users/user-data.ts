@@ -191,7 +191,7 @@ export class UserData {
   /** An entity is common to the fleet, even if only one user has written it so far. */
   async isEntity(owner: string): Promise<boolean> {
     const agent = owner.slice(0, owner.indexOf('/'));
-    const outline = await (this.#outline ??= storedOutline(this.#store));
+    const outline = await this.#readOutline();
     return outline?.agents.find(({ name }) => name === agent)?.offers?.includes(entityRequestType(agent)) === true;
   }
 
@@ -206,11 +206,14 @@ export class UserData {
     const namesState = ({ inputs }: JournalRow): boolean =>
       this.#states.size > 0 && ['"idleStates"', REPLACE_READ].some((text) => asBuffer(inputs).includes(text));
     const types = Object.keys(this.#fields);
-    // Whether a commit may have received an unindexed message: it mentions a contract that has a user field, but wrote nothing to
-    // the user index.
+    // A message that was linked by an earlier field may name this user in the current one. No key of the index leads to it.
+    const { earlierUsers = [] } = (await this.#readOutline()) ?? {};
+    const hasChangedField = earlierUsers.some(([type]) => types.includes(type));
+    // Whether a commit may have received an unindexed message: it mentions a contract that has a user field, but did not link the
+    // message by that field.
     const mayBeUnindexed = ({ inputs, writes }: JournalRow): boolean =>
-      !asBuffer(writes).includes(INDEX_WRITE) && types.some((type) => asBuffer(inputs).includes(type));
-    for await (const page of this.#store.journal(this.#historyKeys)) {
+      (hasChangedField || !asBuffer(writes).includes(INDEX_WRITE)) && types.some((type) => asBuffer(inputs).includes(type));
+    for await (const page of this.#store.journal(hasChangedField ? undefined : this.#historyKeys)) {
       for (const row of page) {
         // With encryption, ids cannot be found by a text search, so every row is a candidate.
         const mayMatch =
@@ -270,6 +273,10 @@ export class UserData {
     if (signal !== null && this.signals.isOwn(signal)) return 'signal';
     // A reader keeps what cannot quote the user's signal: its own input, and the signals of others.
     return relation === 'reader' && (signal !== null || envelope !== null || isMessageItself(content)) ? null : relation;
+  }
+
+  #readOutline(): Promise<StoredOutline | null> {
+    return (this.#outline ??= storedOutline(this.#store));
   }
 
   /** The tables of finished messages are the large ones. In most of them, the key tells whose a record is. */

@@ -71,7 +71,15 @@ import { SPAN_TABLE, SPAN_TIMER, WANT_TABLE } from './partitions/spans.ts';
 import type { FlowMessage } from './handlers/run-payload.ts';
 import { STATE_TABLE, STATE_USE_TABLE, STATEFUL_TABLE } from './state.ts';
 import { REPLACE_READ, StateReplacements } from './state-replacement.ts';
-import { type FlowStatus, type Outline, buildOutline, inputCapacity, buildFlowStatus, COUNT_TABLE } from './reports/status.ts';
+import {
+  type FlowStatus,
+  type Outline,
+  buildOutline,
+  withEarlierUsers,
+  inputCapacity,
+  buildFlowStatus,
+  COUNT_TABLE,
+} from './reports/status.ts';
 import { type Report, type SignalState, STEP_TABLE } from './handlers/steps.ts';
 import { OUTBOUND_TABLE, STREAM_TABLE, type StreamTotals, type Transfer, type TransferBatch } from './partitions/streams.ts';
 import { linkToUser, traceCall, USER_TABLE } from './retention/user-index.ts';
@@ -250,7 +258,8 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     }
 
     const { schedules } = this.#options;
-    out.put('outline', FLOW_ACTOR, { ...this.#outline, ...(schedules && { schedules }), ...this.#expiry.load(outline, now) });
+    const current = withEarlierUsers(this.#outline, outline as Outline | undefined);
+    out.put('outline', FLOW_ACTOR, { ...current, ...(schedules && { schedules }), ...this.#expiry.load(outline, now) });
     if (wasClosed) out.put(STOPPED_TABLE, FLOW_ACTOR, null);
     for (const [name, queue] of work.lines) {
       if (queue.agent.rateLimit !== undefined && work.partition === undefined) {

@@ -85,6 +85,10 @@ export interface Outline {
   readonly name: string;
   readonly agents: readonly { readonly name: string; readonly waitingMax: number; readonly slo: number | null }[];
   readonly slo: number | null;
+  /** By contract type: the field of the data that holds the end user's id. */
+  readonly users?: Readonly<Record<string, string>>;
+  /** The entries that `users` had in earlier deployments, and lacks now. */
+  readonly earlierUsers?: readonly (readonly [type: string, field: string])[];
 }
 
 /** The limits of an agent in the stored outline, which explain why its messages wait. An infinite limit is stored as null. */
@@ -129,6 +133,13 @@ export function buildOutline(title: string, { agents, inputs, outputs }: FlowPla
     isFleet: agents.some(({ name }) => name === 'skein-memory'),
   };
   return outline;
+}
+
+/** Remembers the user fields that a deployment drops, because an erasure cannot rely on the links that were made by them. */
+export function withEarlierUsers(outline: Outline, stored: Outline | undefined): Outline {
+  const known = [...(stored?.earlierUsers ?? []), ...Object.entries(stored?.users ?? {})];
+  const earlierUsers = known.filter(([type, field]) => outline.users?.[type] !== field);
+  return earlierUsers.length === 0 ? outline : { ...outline, earlierUsers };
 }
 
 /**
