@@ -11,7 +11,7 @@
  * optional caller that follows tickets, such as `skein watch`. Costs are in millionths of a dollar, unless named `usd`.
  */
 import { work } from '../../core/contracts/index.ts';
-import { NonRetryableError } from '../../features/fleet/engine/index.ts';
+import { NonRetryableError, withoutStaffText } from '../../features/fleet/engine/index.ts';
 import { notionalPriceNotes } from '../../features/run/plan/notional-prices.ts';
 import { noteCall, updateCaller } from '../../features/run/caller.ts';
 import { Notifier } from '../../features/run/delivery/notifications.ts';
@@ -123,7 +123,7 @@ export function workStep(call: TaskCall, isFree: boolean): Promise<number | Codi
       return limit.until;
     }
 
-    if (isInterrupted(view)) throw new Error(`run ${view.run.spec.run} was stopped: ${view.run.detail}`);
+    if (isInterrupted(view)) throw new Error(`run ${view.run.spec.run} was stopped: ${withoutStaffText(view.run.detail)}`);
     return isFree ? null : pauseForBudget(call, view, reserved, costBefore);
   });
 }

@@ -4,6 +4,7 @@
  */
 import type { work } from '../../core/contracts/index.ts';
 import { completionText } from '../../core/protocol/runs/completion.ts';
+import { withoutStaffText } from '../../features/fleet/engine/index.ts';
 import { pullRequestText, type RunView } from '../../features/run/index.ts';
 import type { CodingVerdict } from './contract.ts';
 import { roundsOfEarlierRuns } from './stored-work.ts';
@@ -83,7 +84,7 @@ export function buildVerdict(
   const limit =
     run.reason === 'budget' ? `${formatDollars(run.spent)} of ${formatDollars(costLimit(run.spec.limits) ?? 0)} is spent` : '';
   const reasons = new Set([SETTLED.has(state) ? '' : run.detail, limit, task.detail].filter((text) => text !== ''));
-  const message = [...reasons].join('; ') || `the run has stopped: ${run.reason}`;
+  const message = withoutStaffText([...reasons]).join('; ') || `the run has stopped: ${run.reason}`;
   return { ...common, state: 'not-done', message, ...(limit === '' ? {} : { isOverBudget: true }) };
 }
 

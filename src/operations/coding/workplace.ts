@@ -190,7 +190,7 @@ export function orRetry<T>(outcome: Outcome<T>): T {
   throw new Error(formatProblem(outcome.problem));
 }
 
-/** A handler may pass this text on to its users, so it leaves out the details of a halt: its author and reason. */
-export function formatProblem({ what, details, next, step }: Problem): string {
-  return [what, ...(step?.action === 'lift-halt' ? [] : details), next].filter((text) => text !== '').join('; ');
+/** A handler may pass this text on to its users. The details of a policy's refusal, such as a halt's author, are for operators. */
+export function formatProblem({ kind, what, details, next }: Problem): string {
+  return [what, ...(kind === 'policy' ? [] : details), next].filter((text) => text !== '').join('; ');
 }

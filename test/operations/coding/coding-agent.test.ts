@@ -261,7 +261,7 @@ it('stops its agent on a halt of the fleet or the run, a cancellation and a clos
     await expect.poll(() => isRunning(starts().at(-1))).toBe(false);
     return result;
   };
-  const halt = async (runs, scope) => (await runs.halt({ scope, level: 'HALTED', reason: 'test', key: null })).value.id;
+  const halt = async (runs, scope) => (await runs.halt({ scope, level: 'HALTED', reason: 'a breach', key: null })).value.id;
   writeFileSync(at('gate'), '');
   const { id } = await app.send(Job, { request: TASK });
 
@@ -269,6 +269,7 @@ it('stops its agent on a halt of the fleet or the run, a cancellation and a clos
   await ofFleet.resumeHalt(await interrupt(1, () => halt(ofFleet, 'agent/coder')), 'test', null);
   const ofRun = await interrupt(2, () => halt(ofRepository, 'run/1'));
   await expect.poll(() => events.some(({ detail }) => /run 1 was stopped/.test(detail))).toBe(true);
+  expect(events.filter(({ detail }) => /run 1 was stopped.*(?:operator:|a breach)/.test(detail))).toEqual([]);
   await ofRepository.resumeHalt(ofRun, 'test', null);
   await interrupt(3, () => app.close());
   app = await open();
@@ -279,6 +280,17 @@ it('stops its agent on a halt of the fleet or the run, a cancellation and a clos
   rmSync(at('gate'));
   expect(await app.call(coder.contract, TASK)).toMatchObject({ state: 'landed', run: '1', costUsd: 1.25 });
   expect(await spent(app)).toBe(1.25);
+});
+
+it("leaves the author and the reason of a permanent halt out of a task's error", async () => {
+  const { top, at } = scene();
+  const { coder, definition } = team(top);
+  const events = [];
+  const app = await opened(definition, { home: at('home'), onEvent: (event) => events.push(event) });
+  await (await runsOf(top)).halt({ scope: 'global', level: 'KILLED', reason: 'a breach', key: null });
+
+  await app.send(coder.contract, TASK);
+  await expect.poll(() => events.find(({ detail }) => /is KILLED/.test(detail))?.detail).toMatch(/nothing can start$/);
 });
 
 it('finds the same run after kill -9, and repeats no reply and no cost', { timeout: 300_000 }, async () => {

@@ -263,6 +263,6 @@ export { eraseTransactions } from './transactions/transaction-table.ts';
 export type { toPostgresClient } from './transactions/caller-transaction.ts';
 export type { afterMicrotasks } from './execution/call-sites.ts';
 export type { DURABLE_PROVIDER } from './spending/ai-sdk-calls.ts';
-export { FLOW_ACTOR, USER_TABLE } from './core/index.ts';
+export { FLOW_ACTOR, USER_TABLE, withoutStaffText } from './core/index.ts';
 export type { EscalatedConflict, Escalation, ReportedConflict, Resolve } from './definition/conflict-contracts.ts';
 export type { ModelPricing } from './definition/usage.ts';
