@@ -158,6 +158,7 @@ const ACTIVITY_RULES: OptionRules<ActivitiesOptions> = {
   blobs: is.object,
   pure: is.object,
   atOnce: is.recordOf(is.rule('a number of at least 1', (value) => typeof value === 'number' && value >= 1)),
+  isUrgent: is.function,
   now: is.function,
   graceMs: is.number(0),
   resultBytesMax: is.integer(1),

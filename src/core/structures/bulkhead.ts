@@ -18,15 +18,16 @@ export class Bulkhead<T> {
     return this.#running === 0 && this.#waiting.length === 0;
   }
 
-  /** Queues an item. Returns false if the queue is full. */
-  enqueue(item: T): boolean {
+  /** Queues an item, last unless it is urgent. Returns false if the queue is full. */
+  enqueue(item: T, isUrgent = false): boolean {
     if (this.#waiting.length >= this.#waitingMax) return false;
-    this.#waiting.push(item);
+    if (isUrgent) this.#waiting.unshift(item);
+    else this.#waiting.push(item);
     return true;
   }
 
   /**
-   * Dequeues the oldest item if a slot is free, and otherwise returns null. The item occupies the slot until `leave` is called.
+   * Dequeues the first item if a slot is free, and otherwise returns null. The item occupies the slot until `leave` is called.
    */
   enter(): T | null {
     if (this.#running >= this.#slotLimit() || this.#waiting.length === 0) return null;

@@ -252,6 +252,12 @@ async function openRunHost(context: RunContext): Promise<RunParts> {
       },
       'work.agent': limits.agentsMax + (limits.agentsElsewhere ?? 0),
     },
+    // A resolved conflict has waited once already, and keeps other tasks from its files until it lands.
+    isUrgent({ name, payload }) {
+      if (name !== 'work.assess') return false;
+      const { task } = payload as work.AssessPayload;
+      return host.view()?.tasks.find(({ spec }) => spec.id === task)?.conflict !== undefined;
+    },
     halts,
     scopes,
     exec,

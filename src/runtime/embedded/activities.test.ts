@@ -27,6 +27,14 @@ function request(name: string, key = 'key', more: Partial<ActivityRequest> = {})
 const run = (activities: Activities, one: ActivityRequest): Promise<ActivityOutcome> =>
   new Promise((resolve) => activities.start(one, resolve));
 
+it('starts an urgent activity before those that wait for a slot', async () => {
+  const started = [];
+  const table = { check: async (name) => started.push(name) };
+  const activities = make(table, { atOnce: { check: 1 }, isUrgent: ({ key }) => key === 'urgent' });
+  await Promise.all(['first', 'second', 'urgent'].map((key) => run(activities, request('check', key, { payload: key }))));
+  expect(started).toEqual(['first', 'urgent', 'second']);
+});
+
 describe('an activity that is started again after it was cancelled', () => {
   it('waits until the first attempt has stopped, and can be cancelled meanwhile', async () => {
     const first = Promise.withResolvers<string>();

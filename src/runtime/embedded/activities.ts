@@ -33,6 +33,8 @@ export interface ActivitiesOptions {
   readonly pure?: PureThread;
   /** Maximum concurrency by activity name. Default: 64. */
   readonly atOnce?: Readonly<Record<string, number>>;
+  /** Whether a request goes ahead of those that wait for a slot. */
+  readonly isUrgent?: (request: ActivityRequest) => boolean;
   /** Host time, for deadlines. */
   readonly now?: () => Millis;
   readonly graceMs?: number;
@@ -90,7 +92,7 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
     const { name, kind } = attempt.request;
     const known = Object.hasOwn(options.table, name) || (kind === 'pure' && options.pure !== undefined);
     attempt.decided ??= known
-      ? getBulkhead(name).enqueue(attempt)
+      ? getBulkhead(name).enqueue(attempt, options.isUrgent?.(attempt.request))
         ? null
         : queueFullOutcome(name)
       : unknownActivityOutcome(options.table, name);

@@ -543,6 +543,8 @@ export interface TaskRecord {
   readonly isDismissed?: true;
   /** The usage that its running agent or reviewer has reported so far. */
   readonly metered?: AgentUsage | null;
+  /** Set while the edits of its finished agent wait for the baseline. */
+  readonly awaitsBaseline?: true;
   /** True while the state is `vetting` because the change is being assessed. */
   readonly isAssessing?: boolean;
   /** Set until the reviewer has finished with the last attempt's change. `budget` is reserved for the reviewer while it runs. */

@@ -279,10 +279,11 @@ export class Attempts {
   /** Starts the activity that collects and screens the diff in the agent's workspace. Vetting follows, and needs the baseline. */
   take(task: WithWorkspace<ReadyTask | BusyTask>): void {
     if (this.#state.active.baseline === null && lastAttempt(task).resumable !== true) {
-      return this.#state.putTask(toReady(task, { detail: AWAITS_BASELINE }));
+      return this.#state.putTask(toReady(task, { awaitsBaseline: true, detail: AWAITS_BASELINE }));
     }
 
-    const taking = toTaking(task.detail === AWAITS_BASELINE ? { ...task, detail: '' } : task);
+    const { awaitsBaseline, ...rest } = task;
+    const taking = toTaking(awaitsBaseline === true ? { ...rest, detail: '' } : task);
     const payload = takePayload(this.#state.active, [...this.#state.tasks.values()], taking);
     this.#state.perform(taking, 'take', 'work.take', 'idempotent', payload);
   }
@@ -292,7 +293,7 @@ export class Attempts {
     const { baseline, cancelling } = this.#state.active;
     if (baseline === null || cancelling) return;
     for (const task of this.#state.tasks.values()) {
-      const isWaiting = task.state === 'ready' && task.detail === AWAITS_BASELINE;
+      const isWaiting = task.state === 'ready' && task.awaitsBaseline === true;
       if (isWaiting && hasEditsInWorkspace(task) && this.#state.isInSession(task)) this.take(task);
     }
   }
