@@ -32,7 +32,7 @@ export type { StoredRecord, Activity, ActivityOutcome } from '../core/ports/inde
 export type { ColdActor, ColdActorInput, ColdEffects, RecordsInput, RecordQuery } from '../core/ports/index.ts';
 export type { Retention } from '../runtime/embedded/store/pruning/retention.ts';
 
-// # Trading contracts
+// # Signed approvals and trading contracts
 export {
   /** Contracts for a trading system: signals, allocations, orders and fills. */
   trading,

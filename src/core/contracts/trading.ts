@@ -210,6 +210,7 @@ export const RouteIntent: Contract<Route> = builtInContract('order.intent.route.
   orderingKey: 'symbol',
   signing: 'each',
   risk: 'gated',
+  approval: 'approval',
   ttlMax: 10 * minutes,
   p50: 60,
   p95: 120,

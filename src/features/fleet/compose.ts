@@ -13,7 +13,7 @@ import { Learn, memoryAgent, memoryMethods, userMemory } from './memory/context-
 import { callAgent, callMethods } from './calls/remote-calls.ts';
 import { ClockReport, scheduleAgent } from './schedules/schedules.ts';
 import { schedulableContracts, storedSchedulesAgent } from './schedules/stored-schedules.ts';
-import { prepareApproval } from './calls/order-approvals.ts';
+import { signApproval } from './calls/order-approvals.ts';
 import type { FleetHandlerServices } from './calls/handler-services.ts';
 import { toolAgent } from './calls/tool-calls.ts';
 import { RefusedOutput } from './topics/refused-output.ts';
@@ -112,7 +112,7 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
   const handlerServices: FleetHandlerServices = {
     ...services,
     name,
-    prepareInput: prepareApproval,
+    signApproval,
     userMemory: ({ message, runtime }) => userMemory(memory, message, agentAddress(name, runtime.name)),
     methods(ctx, agent, beforeCommit) {
       const address = agentAddress(name, agent.name);

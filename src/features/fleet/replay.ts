@@ -56,7 +56,6 @@ export function replayAgents(options: ReplayFlowOptions): Promise<FlowReplayed> 
     replayWith(options, {
       systemOutputs: [Learn],
       services: {
-        prepareInput: () => undefined,
         userMemory: ({ message, runtime }) => userMemory(memory, message, agentAddress(name, runtime.name)),
         methods: (ctx, agent, beforeCommit) => ({
           ...memoryMethods(memory, ctx, agentAddress(name, agent.name), beforeCommit),

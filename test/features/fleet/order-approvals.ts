@@ -59,6 +59,25 @@ export function orderApprovalTests(newPlace) {
     expect(() => verifyApproval(order, app.approvalKey())).toThrow('awaited');
   });
 
+  it('signs the named field of any gated contract, for that contract only', async () => {
+    const schema = Type.Object({ cents: Type.Number(), proof: Type.Unknown() });
+    const Pay = defineContract('pay', schema, { risk: 'gated', approval: 'proof' });
+    const Refund = defineContract('refund', schema, { risk: 'gated', approval: 'proof' });
+    const bank = agent('bank', { offers: [Pay] }, (payment) => payment);
+    const app = await (
+      await newPlace()
+    ).open(fleet({ name: 'desk', agents: [bank], rules: [{ kind: 'message', name: Pay.type }] }));
+
+    const payment = await app.call(Pay, { cents: 5, proof: PENDING_APPROVAL });
+
+    const key = await app.approvalKey();
+    expect(verifyApproval(payment, key, Pay)).toBe(true);
+    expect(verifyApproval({ ...payment, cents: 500 }, key, Pay)).toBe(false);
+    expect(verifyApproval(payment, key, Refund)).toBe(false);
+    expect(() => verifyApproval(payment, key, Place)).toThrow('lacks the option approval');
+    expect(() => defineContract('open', schema, { approval: 'proof' })).toThrow("approval needs risk: 'gated'");
+  });
+
   it('delivers an invented or a copied approval unchanged, and neither verifies', async () => {
     const { place } = await open();
     const { order: real } = await place({ approval: PENDING_APPROVAL });

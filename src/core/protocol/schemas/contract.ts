@@ -83,6 +83,11 @@ export interface ContractOptions<R = TSchema | StandardSchema> extends Partial<C
    * so a message that is sent again after a restore gets the same ones. It is not part of the hash. Default: false.
    */
   readonly stableKeys?: boolean;
+  /**
+   * The field that receives the policy gate's signed approval, in a contract with `risk: 'gated'`. Senders set it to
+   * `PENDING_APPROVAL`, and receivers check it with `verifyApproval`. It is not part of the hash. Default: none.
+   */
+  readonly approval?: string;
 }
 
 /**
@@ -110,6 +115,10 @@ export interface Contract<T = unknown, R = unknown, I = never, N extends string 
   readonly statePerUser?: boolean;
   /** Present if the idempotency keys of steps derive from the sender's id or key. */
   readonly stableKeys?: true;
+  /** The field that receives the policy gate's signed approval, if there is one. */
+  readonly approval?: string;
+  /** @internal Present if Skein itself defines the contract, so that a policy's reviewers need not sign it. */
+  readonly isBuiltIn?: true;
   /** @internal The payload field that `idempotency` names, or null if it names none. */
   readonly idempotencyField: string | null;
   /** @internal `ttlMax`, if the program has chosen it. */
@@ -190,6 +199,7 @@ const OPTIONS: OptionRules<ContractOptions> = {
   user: is.text,
   statePerUser: is.boolean,
   stableKeys: is.boolean,
+  approval: is.text,
 };
 
 /**
@@ -219,6 +229,7 @@ export function defineContract<
     readonly orderingKey?: Key<S, K> | null;
     readonly idempotency?: Key<S, K>;
     readonly user?: Key<S, K>;
+    readonly approval?: Key<S, K>;
     readonly risk?: Risk;
   },
 ): Contract<SchemaOutput<S>, SchemaOutput<R>, SchemaInput<S>, NoInfer<FullTypeName<N, Risk>>>;
@@ -234,7 +245,7 @@ export function defineContract(
   // signature.
   const kind = options.risk === 'gated' ? 'intent' : 'event';
   const type = short === null ? name : `app.${kind}.${short[1]}.${short[2] ?? 'v1'}`;
-  const { result, encrypted, user, statePerUser, stableKeys, ...terms } = options;
+  const { result, encrypted, user, statePerUser, stableKeys, approval, ...terms } = options;
   const data = createValidator<unknown>(type, schema);
   if (terms.idempotency === 'id' && schemaFieldNames(data.schema).includes('id')) {
     throw new InvalidOptionError(
@@ -247,6 +258,7 @@ export function defineContract(
     user,
     statePerUser,
     stableKeys,
+    approval,
     defaultTtl: terms.ttlMax,
   });
   if (user !== undefined) withUserField.set(`${type}/${user}`, contract);
@@ -270,11 +282,12 @@ export function contractsWithUser(): Contract[] {
 export function builtInContract<S extends TSchema>(
   type: string,
   schema: S,
-  terms: Partial<ContractTerms> = {},
+  { approval, ...terms }: Partial<ContractTerms> & Pick<ContractOptions, 'approval'> = {},
 ): Contract<SchemaOutput<S>, SchemaOutput<undefined>, SchemaInput<S>> {
   // Their ordering keys, such as a trading symbol, belong to no user.
-  const sharing = terms.orderingKey == null ? {} : { statePerUser: false };
-  return buildContract(type, jsonSchemaValidator<SchemaOutput<S>, SchemaInput<S>>(type, schema), null, terms, sharing);
+  const statePerUser = terms.orderingKey == null ? undefined : false;
+  const data = jsonSchemaValidator<SchemaOutput<S>, SchemaInput<S>>(type, schema);
+  return buildContract(type, data, null, terms, { statePerUser, approval, isBuiltIn: true });
 }
 
 /** A contract from a stored document. Its schema is taken as it is, because it was accepted when the document was written. */
@@ -282,6 +295,17 @@ export function restoreContract(type: string, schema: TSchema, terms: Partial<Co
   checkArgument('contract', 'type', type, is.matching(NAME, 'domain.kind.name.vN'));
   checkOptions<ContractOptions>(type, terms, OPTIONS);
   return buildContract(type, jsonSchemaValidator(type, schema), null, terms);
+}
+
+/** The options that are not part of a contract's hash. */
+interface UnhashedOptions {
+  readonly encrypted?: readonly string[] | undefined;
+  readonly user?: string | undefined;
+  readonly statePerUser?: boolean | undefined;
+  readonly stableKeys?: boolean | undefined;
+  readonly approval?: string | undefined;
+  readonly defaultTtl?: Millis | undefined;
+  readonly isBuiltIn?: true;
 }
 
 /**
@@ -293,15 +317,7 @@ function buildContract<T, R, I>(
   data: Validator<T, I>,
   result: Validator<R> | null,
   given: Partial<ContractTerms>,
-  {
-    encrypted = [],
-    user,
-    statePerUser,
-    stableKeys,
-    defaultTtl,
-  }: { readonly [K in 'encrypted' | 'user' | 'statePerUser' | 'stableKeys']?: ContractOptions[K] | undefined } & {
-    readonly defaultTtl?: Millis | undefined;
-  } = {},
+  { encrypted = [], user, statePerUser, stableKeys, approval, defaultTtl, isBuiltIn }: UnhashedOptions = {},
 ): Contract<T, R, I> {
   const terms = { ...DEFAULTS, ...Object.fromEntries(Object.entries<unknown>(given).filter(([, value]) => value !== undefined)) };
   if (terms.ttlMin > terms.ttlMax) {
@@ -319,6 +335,12 @@ function buildContract<T, R, I>(
   }
   if (user !== undefined && !schemaFieldNames(data.schema).includes(user)) {
     throw new InvalidOptionError(`${type}: ${user} is not a field of its schema, so it cannot identify the user`);
+  }
+  if (approval !== undefined && !schemaFieldNames(data.schema).includes(approval)) {
+    throw new InvalidOptionError(`${type}: ${approval} is not a field of its schema, so it cannot hold the approval`);
+  }
+  if (approval !== undefined && terms.risk !== 'gated') {
+    throw new InvalidOptionError(`${type}: approval needs risk: 'gated', because only the policy gate signs one`);
   }
   for (const field of encrypted) {
     if (field === user) throw new InvalidOptionError(`${type}: ${field} identifies the user, which is stored unencrypted`);
@@ -342,6 +364,8 @@ function buildContract<T, R, I>(
     ...(user !== undefined && { user }),
     ...(statePerUser !== undefined && { statePerUser }),
     ...(stableKeys === true && { stableKeys }),
+    ...(approval !== undefined && { approval }),
+    ...(isBuiltIn && { isBuiltIn }),
     idempotencyField,
     ...(defaultTtl !== undefined && { defaultTtl }),
   };

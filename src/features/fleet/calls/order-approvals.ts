@@ -1,16 +1,26 @@
 /**
- * Signs and verifies the `approval` of an order (`trading.RouteIntent`). The signature is made when a handler starts, because only
- * then has the order passed every rule, trim and person. An order that waits or is denied therefore never has one.
+ * Signs and verifies the approvals of contracts with the option `approval`. The signature is made when a handler starts, because
+ * only then has the message passed every rule, trim and person. A message that waits or is denied therefore never has one.
  */
 import { createHash, createPrivateKey, createPublicKey, type KeyObject, sign, verify } from 'node:crypto';
 import { trading } from '../../../core/contracts/index.ts';
-import { canonicalJson, checkArgument, equalJson, InvalidOptionError, is, sha256Hex } from '../../../core/kernel/index.ts';
+import {
+  canonicalJson,
+  checkArgument,
+  equalJson,
+  getField,
+  InvalidOptionError,
+  is,
+  type Json,
+  sha256Hex,
+} from '../../../core/kernel/index.ts';
+import { aContract, type Contract } from '../../../core/protocol/schemas/contract.ts';
 import { readApproval } from '../../../core/ports/gate.ts';
 import { asFinal } from '../engine/failures.ts';
 import type { AgentContext } from '../engine/index.ts';
 import { fleetServices } from './handler-services.ts';
 
-/** The `approval` with which an agent emits an order. The policy gate replaces it with a signed one if it lets the order pass. */
+/** The approval with which a message is sent. The policy gate replaces it with a signed one if it lets the message pass. */
 export const PENDING_APPROVAL: trading.Approval = Object.freeze({
   decision_id: 'pending',
   policy_hash: '0'.repeat(64),
@@ -22,7 +32,7 @@ export const PENDING_APPROVAL: trading.Approval = Object.freeze({
 const PKCS8_PREFIX = Buffer.from('302e020100300506032b657004220420', 'hex');
 
 /**
- * The public key with which the fleet's policy gate signs orders, as a step. Outside a handler, use `app.approvalKey()`.
+ * The public key with which the fleet's policy gate signs approvals, as a step. Outside a handler, use `app.approvalKey()`.
  *
  * @throws InvalidOptionError outside a fleet.
  */
@@ -45,30 +55,36 @@ export function publicApprovalKey(seed: Uint8Array): string {
 }
 
 /**
- * Whether the policy gate with this key has approved exactly this order.
+ * Whether the policy gate with this key has approved exactly this data.
  *
  * @param key - From `approvalKey`.
+ * @param contract - The data's contract, which has the option `approval`. Default: `trading.RouteIntent`.
  * @example
- * if (!verifyApproval(order, await approvalKey(ctx))) throw new NonRetryableError('the order has no valid approval');
+ * if (!verifyApproval(payment, await approvalKey(ctx), Payment)) throw new NonRetryableError('the payment is not approved');
  */
-export function verifyApproval(order: trading.Route, key: string): boolean {
+export function verifyApproval(data: object, key: string, contract: Contract = trading.RouteIntent): boolean {
   checkArgument('verifyApproval', 'key', key, is.matching(/^[0-9a-f]{64}$/, 'the awaited result of approvalKey()'));
-  if (!trading.RouteIntent.check(order)) return false;
+  checkArgument('verifyApproval', 'contract', contract, aContract);
+  const field = contract.approval;
+  if (field === undefined) throw new InvalidOptionError(`verifyApproval: ${contract.type} lacks the option approval`);
+  if (!contract.check(data)) return false;
 
-  const { signature, ...claims } = order.approval;
+  const { signature, ...claims }: Record<string, unknown> = Object(getField(data, field));
+  if (typeof signature !== 'string') return false;
+
   const x = Buffer.from(key, 'hex').toString('base64url');
   const publicKey = createPublicKey({ key: { kty: 'OKP', crv: 'Ed25519', x }, format: 'jwk' });
-  return verify(null, signedBytes(order, claims), publicKey, Buffer.from(signature, 'base64'));
+  return verify(null, signedBytes(contract.type, { ...data, [field]: claims }), publicKey, Buffer.from(signature, 'base64'));
 }
 
-/** Returns a task that signs the message's pending approval. Any other approval stays as its sender made it. */
-export function prepareApproval(ctx: AgentContext): (() => Promise<unknown>) | undefined {
-  const { type, data, approvals } = ctx.message;
-  if (type !== trading.RouteIntent.type || !trading.RouteIntent.check(data)) return undefined;
+/** Signs the approval in this field of the message's data, if it is pending. Any other approval stays as its sender made it. */
+export async function signApproval(ctx: AgentContext, field: string): Promise<void> {
+  const { type, approvals } = ctx.message;
+  const data = ctx.message.data as Record<string, Json>;
   const decision = readApproval(approvals.at(-1) ?? '');
-  if (decision === null || !equalJson(data.approval, PENDING_APPROVAL)) return undefined;
+  if (decision === null || !equalJson(data[field] ?? null, PENDING_APPROVAL)) return;
 
-  const approve = async (): Promise<trading.Approval> => {
+  data[field] = await ctx.step('approval', async () => {
     const secret = await readSeed(ctx);
     const claims = {
       decision_id: decision.id,
@@ -76,13 +92,15 @@ export function prepareApproval(ctx: AgentContext): (() => Promise<unknown>) | u
       policy_hash: /^[0-9a-f]{64}$/.test(decision.policy) ? decision.policy : sha256Hex(decision.policy),
       key_id: createHash('sha256').update(publicApprovalKey(secret), 'hex').digest('hex').slice(0, 32),
     };
-    return { ...claims, signature: sign(null, signedBytes(data, claims), privateKey(secret)).toString('base64') };
-  };
-  return async () => Object.assign(data, { approval: await ctx.step('approval', approve) });
+    const signature = sign(null, signedBytes(type, { ...data, [field]: claims }), privateKey(secret));
+    return { ...claims, signature: signature.toString('base64') };
+  });
 }
 
-function signedBytes(order: trading.Route, claims: Omit<trading.Approval, 'signature'>): Buffer {
-  return Buffer.from(`skein/order-approval/1\0${canonicalJson({ ...order, approval: claims })}`);
+/** The prefix keeps an approval of one contract from being valid for another with the same fields. */
+function signedBytes(type: string, dataWithClaims: object): Buffer {
+  const prefix = type === trading.RouteIntent.type ? 'skein/order-approval/1' : `skein/approval/1/${type}`;
+  return Buffer.from(`${prefix}\0${canonicalJson(dataWithClaims)}`);
 }
 
 function readSeed(ctx: Pick<AgentContext, 'runtime'>): Promise<Uint8Array> {

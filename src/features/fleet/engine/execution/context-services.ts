@@ -16,8 +16,8 @@ import type { Execution } from './execution.ts';
 export interface HandlerServices {
   /** The methods that need a fleet. It is called for the handler's context, and for that of each item of `ctx.map`. */
   methods(ctx: AgentContext, agent: FlowAgent, beforeCommit: BeforeCommit): Partial<AgentContext>;
-  /** Returns a task that completes the message's data before the handler is called, if one is needed. It may use steps. */
-  prepareInput(ctx: AgentContext): (() => Promise<unknown>) | undefined;
+  /** Called before the handler, if the message's contract has the option `approval`. It uses a step. */
+  readonly signApproval?: (ctx: AgentContext, field: string) => Promise<void>;
   /** For a message that has an end user. */
   userMemory(ctx: Pick<AgentContext, 'message' | 'runtime'>): UserMemory;
 }

@@ -249,8 +249,10 @@ class HandlerRun implements SuspendedRun {
     // Skein's own agents account for their model calls themselves.
     const isOwnAgent = this.#plan.isMetered === true || isSystemAgent(this.#plan.name);
     const callHandler = isOwnAgent ? callAsUser : (): unknown => this.#spending.outsideSteps.run(callAsUser);
-    const prepare = agentServices(ctx).fleet?.prepareInput(ctx);
-    const handler = prepare === undefined ? callHandler : (): unknown => prepare().then(callHandler);
+    const signApproval = agentServices(ctx).fleet?.signApproval;
+    const field = this.#plan.inputs.find(({ type }) => type === message.type)?.approval;
+    const isSigned = signApproval !== undefined && field !== undefined;
+    const handler = isSigned ? (): unknown => signApproval(ctx, field).then(callHandler) : callHandler;
     if (cancelled !== null) return this.#finish(await this.#execution.run(() => this.#compensate(handler, cancelled)));
     return this.#finish(await this.#execution.run(handler, () => services.beforeReturn?.()));
   }
