@@ -19,6 +19,8 @@ export type {
   ResumeLimits,
   ReplayReport,
 } from '../features/run/types.ts';
-export type { Explanation as RunExplanation, ExplanationLine, DeadLetterDone, RaisedLimit } from '../platform/types.ts';
+export type { ExplanationLine, DeadLetterDone } from '../platform/types.ts';
+export type { Explanation as RunExplanation } from '../operations/ledger/types.ts';
+export type { RaisedLimit } from '../platform/default-limits.ts';
 export type { DrillReport, HaltRow, HaltAnswer, ResumeReport, OperatorsReport } from '../platform/halt/types.ts';
 export type { FleetLedgers, ForkReport, EntryProofReport } from '../operations/ledger/types.ts';

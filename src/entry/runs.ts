@@ -7,7 +7,7 @@ export type { Runs } from '../operations/repo/types.ts';
 export type { NextStep } from '../platform/next-step.ts';
 export type { Outcome, Problem } from '../platform/types.ts';
 export type { RunRequest, AgentChoice, CheckChoice } from '../features/run/types.ts';
-export type { Allowances } from '../platform/types.ts';
+export type { Allowances } from '../platform/default-limits.ts';
 export type {
   Prepared,
   LiveRun,

@@ -2,7 +2,8 @@
 import type { NodeAnswer } from '../features/fleet/index.ts';
 import type { FlowApprovals, Signers } from '../features/fleet/engine/index.ts';
 import type { LedgerReport } from '../features/run/index.ts';
-import type { Explanation, HaltReport } from '../platform/index.ts';
+import type { HaltReport } from '../platform/index.ts';
+import type { Explanation } from './ledger/types.ts';
 import type { ClusterLedgers, FleetLedgers } from './ledger/index.ts';
 
 export interface StoredApprovals {

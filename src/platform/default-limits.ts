@@ -4,7 +4,26 @@
  */
 import { availableParallelism, totalmem } from 'node:os';
 import type { work } from '../core/contracts/index.ts';
-import type { Allowances, RaisedLimit } from './types.ts';
+
+/** A limit that was raised. `to` is null if the limit was removed. */
+export interface RaisedLimit {
+  /**
+   * The limit's name, such as `costMax`, `all.tokens`, `each.memory` or `claude.cost`. Money is in millionths, memory in bytes.
+   */
+  readonly what: string;
+  readonly from: number;
+  readonly to: number | null;
+}
+
+/** Resource limits of a run. A limit that is left out keeps its previous value or its default. */
+export interface Allowances {
+  /** For the whole run. */
+  readonly all: work.Allowance;
+  /** For each attempt. */
+  readonly each: work.Allowance;
+  /** For all attempts of a named agent together. */
+  readonly agents: readonly work.AgentAllowance[];
+}
 
 const COST = 20_000_000; // 20 USD, in millionths: caps what a mistake can cost
 const TOKENS = 100_000_000; // includes cache reads; enough for about ten long agent sessions

@@ -27,7 +27,8 @@ export { type PolicyCase, readCases } from './policy/cases.ts';
 export { locateHome, findProjectRoot } from './home-location.ts';
 export type { HaltRow, DrillReport, HaltReport, HaltRequest, OperatorsReport, ResumeReport, HaltAnswer } from './halt/types.ts';
 export { NEXT_ACTIONS, type NextStep, nextStep } from './next-step.ts';
-export type { Outcome, Problem, DeadLetterDone, RaisedLimit, Explanation, ExplanationLine, Allowances } from './types.ts';
+export type { Outcome, Problem, DeadLetterDone, SubjectTrace, ExplanationLine } from './types.ts';
+export type { RaisedLimit, Allowances } from './default-limits.ts';
 export {
   UNATTENDED_DAILY_USD,
   mergeAllowances,

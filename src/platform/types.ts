@@ -1,5 +1,4 @@
 /** Types that several features share: outcomes, limits and explanations. */
-import type { work } from '../core/contracts/index.ts';
 import type { NextStep } from './next-step.ts';
 
 /** Why an operation failed, in a form that can be shown to a user. */
@@ -39,17 +38,11 @@ export interface ExplanationLine {
   readonly attempt?: number | undefined;
 }
 
-export interface Explanation {
+export interface SubjectTrace {
   readonly subject: string;
   readonly lines: readonly ExplanationLine[];
   /** The number of further lines that were left out. */
   readonly left: number;
-  /** The record of the subject, if it is a task. */
-  readonly task?: work.TaskRecord;
-  /** With `task`, the ids of its follow-ups. */
-  readonly followUps?: readonly string[];
-  /** With `task`, how the run's records differ from its ledger. */
-  readonly mismatches?: readonly string[];
 }
 
 /**
@@ -57,23 +50,3 @@ export interface Explanation {
  * redeliver it when it next opens.
  */
 export type DeadLetterDone = 'handed-in' | 'dropped' | 'noted';
-
-/** A limit that was raised. `to` is null if the limit was removed. */
-export interface RaisedLimit {
-  /**
-   * The limit's name, such as `costMax`, `all.tokens`, `each.memory` or `claude.cost`. Money is in millionths, memory in bytes.
-   */
-  readonly what: string;
-  readonly from: number;
-  readonly to: number | null;
-}
-
-/** Resource limits of a run. A limit that is left out keeps its previous value or its default. */
-export interface Allowances {
-  /** For the whole run. */
-  readonly all: work.Allowance;
-  /** For each attempt. */
-  readonly each: work.Allowance;
-  /** For all attempts of a named agent together. */
-  readonly agents: readonly work.AgentAllowance[];
-}

@@ -89,3 +89,4 @@ export { ForgeError } from './forge-error.ts';
 export type { LetterPosition, LetterTally } from './cold-records.ts';
 export type { DeclaredTable, MessageTable, RecordOf, TableEffects, TableOf, UnownedTable, UserTable } from './tables.ts';
 export type { isRecordOf, parseRecordValue, recordValue, TableValue } from './tables.ts';
+export type { Allowance, Over } from './resource-limits.ts';

@@ -6,7 +6,8 @@ import type { PlannedJob } from './checks/io/index.ts';
 import type { memory, work } from '../../core/contracts/index.ts';
 import type { RunCaller } from './caller.ts';
 import type { GoalPack } from './goals/engine/goal-types.ts';
-import type { Allowances, Problem } from '../../platform/types.ts';
+import type { Problem } from '../../platform/types.ts';
+import type { Allowances } from '../../platform/default-limits.ts';
 import type { JournalVerdict } from '../../runtime/embedded/store/history/journal-check.ts';
 
 /** The committed state of a run. */

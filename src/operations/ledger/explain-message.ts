@@ -8,7 +8,8 @@
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { displayName } from '../../platform/host-address.ts';
 import { refuse } from '../../platform/problem.ts';
-import type { Explanation, ExplanationLine, Outcome } from '../../platform/types.ts';
+import type { ExplanationLine, Outcome } from '../../platform/types.ts';
+import type { Explanation } from './types.ts';
 import type { History } from '../../core/ports/history.ts';
 import { fromHistory, SqliteHistory } from '../../runtime/embedded/store/history/history.ts';
 import { Trace, type TracedEntry } from './message-trace.ts';

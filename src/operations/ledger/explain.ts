@@ -23,7 +23,8 @@ import { formatEntry } from './entry-text.ts';
 import { LINES_MAX } from './explain-message.ts';
 import { inputLine } from './input-text.ts';
 import { plainTaskEntry } from './plain-text.ts';
-import type { Explanation, ExplanationLine, Outcome } from '../../platform/types.ts';
+import type { ExplanationLine, Outcome } from '../../platform/types.ts';
+import type { Explanation } from './types.ts';
 
 const TASKS_MAX = 20; // the most task names listed after a mistyped one
 

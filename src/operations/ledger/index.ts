@@ -1,5 +1,5 @@
 /** Verifying, explaining and forking what the ledgers record. */
-export type { FleetLedgers, EntryProofReport, ForkReport } from './types.ts';
+export type { Explanation, FleetLedgers, EntryProofReport, ForkReport } from './types.ts';
 export { verifyNamedLedger, findLedgerStores, MISSING_LEDGER_TEXT, verifyAllLedgers, hostStore } from './verify-all.ts';
 export { explainRun } from './explain.ts';
 export { explainMessage } from './explain-message.ts';

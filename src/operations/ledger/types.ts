@@ -1,4 +1,6 @@
 /** Results of verifying and forking ledgers. */
+import type { work } from '../../core/contracts/index.ts';
+import type { SubjectTrace } from '../../platform/types.ts';
 import type { MemoryVerdict } from '../../features/memory/index.ts';
 import type { LedgerReport } from '../../features/run/types.ts';
 
@@ -65,4 +67,14 @@ export interface EntryProofReport {
   readonly checkpoint: string | null;
   /** Set if the store could not record that `checkpoint` must stay verifiable under a retention. */
   readonly checkpointWarning?: string;
+}
+
+/** What `skein explain` shows about a subject. */
+export interface Explanation extends SubjectTrace {
+  /** The record of the subject, if it is a task. */
+  readonly task?: work.TaskRecord;
+  /** With `task`, the ids of its follow-ups. */
+  readonly followUps?: readonly string[];
+  /** With `task`, how the run's records differ from its ledger. */
+  readonly mismatches?: readonly string[];
 }

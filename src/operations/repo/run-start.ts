@@ -27,7 +27,8 @@ import { storeImages } from '../../features/run/tasks/attached-images.ts';
 import { planId } from '../../features/run/plan/plan-id.ts';
 import { resolvePersonName } from '../../features/run/delivery/signed-commands.ts';
 import { sandboxProblem } from '../../platform/required-sandbox.ts';
-import type { Outcome, Problem, RaisedLimit } from '../../platform/types.ts';
+import type { Outcome, Problem } from '../../platform/types.ts';
+import type { RaisedLimit } from '../../platform/default-limits.ts';
 import type {
   LiveRun,
   Merged,

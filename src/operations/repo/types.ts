@@ -34,7 +34,9 @@ import type {
   TaskCheckout,
   TaskPullRequest,
 } from '../../features/run/types.ts';
-import type { Outcome, Explanation, DeadLetterDone, RaisedLimit } from '../../platform/types.ts';
+import type { Outcome, DeadLetterDone } from '../../platform/types.ts';
+import type { Explanation } from '../ledger/types.ts';
+import type { RaisedLimit } from '../../platform/default-limits.ts';
 import type { DrillReport, HaltRow, HaltRequest, HaltReport, ResumeReport, OperatorsReport } from '../../platform/halt/types.ts';
 import type { FleetLedgers, ForkReport, EntryProofReport } from '../ledger/types.ts';
 

@@ -30,7 +30,7 @@ import { changeOperators, onBehalfOf, buildOperatorsReport, resumeHalt, toHaltRo
 import { haltWithoutRecord, PENDING_ROW, recordPendingHalt } from './pending-halt.ts';
 import { adoptRepositoryHalts } from './working-trees.ts';
 import { refuse } from '../problem.ts';
-import type { Explanation, ExplanationLine, Outcome, Problem } from '../types.ts';
+import type { ExplanationLine, Outcome, Problem, SubjectTrace } from '../types.ts';
 import type { HaltAnswer, HaltReport, HaltRequest, HaltRow, OperatorsReport, ResumeReport } from './types.ts';
 import { hasHaltRecord } from '../../runtime/embedded/halt/copy.ts';
 
@@ -194,7 +194,7 @@ export class Halts {
   }
 
   /** The history of one halt: its orders and acknowledgements in chronological order. */
-  async explain(id: string): Promise<Outcome<Explanation>> {
+  async explain(id: string): Promise<Outcome<SubjectTrace>> {
     return this.#withRecord(null, async (register) => {
       const epoch = haltEpoch(id);
       const log = register.read();

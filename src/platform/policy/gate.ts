@@ -2,7 +2,6 @@
  * The policy gate of a running host, which allows or denies each message and effect under the active policy set. It picks up
  * later activations and rollbacks. It evaluates Skein's compiled form of the rules, so it does not load the Cedar engine.
  */
-import { CATALOGUE } from '../../core/contracts/index.ts';
 import { CHANGED_WITHOUT_MINOR } from '../../migrations/platform/policy/contract-hashes.ts';
 import {
   contractDocument,
@@ -158,8 +157,7 @@ const UNTRUSTED: SelectiveGate = {
   decide: ({ kind, id }) => ({ verdict: 'deny', id: `${kind}/${id}`, policy: 'untrusted', reason: 'policy-untrusted' }),
 };
 
-/** Whether this is one of Skein's built-in contracts. */
-const isBuiltIn = ({ type, hash }: Contract): boolean => CATALOGUE.some(([, own]) => own.type === type && own.hash === hash);
+const isBuiltIn = (contract: Contract): boolean => contract.isBuiltIn === true;
 
 /** Whether a built-in contract replaces the version that was reviewed. That needs no new review. */
 const isBuiltInUpgrade = (contract: Contract, reviewed: Contract): boolean =>

@@ -3,7 +3,7 @@
  * Runs use the process supervisor in `supervisor/` instead, which can stop programs even if the host hangs.
  */
 import { spawn } from 'node:child_process';
-import type { work } from '../../core/contracts/index.ts';
+import type { Allowance, Over } from '../../core/ports/index.ts';
 import { afterAwake } from './awake-clock.ts';
 
 /**
@@ -84,10 +84,10 @@ export interface CacheLayer {
  * limits.
  */
 export interface Account {
-  readonly scope: work.Over['scope'];
+  readonly scope: Over['scope'];
   readonly who: string;
   /** The limits. The process supervisor enforces those on memory, processes and open files. */
-  readonly allowance: work.Allowance;
+  readonly allowance: Allowance;
 }
 
 export interface ExecOptions {
@@ -132,7 +132,7 @@ export interface ExecResult {
    * The limit that was exceeded. Set for `over-limit`, and for `cancelled` if the program was stopped because it shares an
    * exceeded limit with other programs.
    */
-  readonly over?: work.Over;
+  readonly over?: Over;
   readonly exitCode: number | null;
   readonly signalName: string | null;
   readonly stdout: Buffer;

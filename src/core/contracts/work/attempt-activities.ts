@@ -6,6 +6,7 @@
  * `fence` is the attempt's fencing token, `session` is the id of the agent program's own conversation, and `setup` is the shell
  * command that installs dependencies. Costs are in micro-units (millionths of the currency unit).
  */
+import type { Over } from '../../ports/resource-limits.ts';
 import type { BlobRef } from '../../ports/index.ts';
 import type { AccountedHunk } from '../../protocol/runs/accounted-hunks.ts';
 import type { LeftOut } from '../../protocol/runs/left-out.ts';
@@ -16,20 +17,7 @@ import type { DecisionRecord, Dependencies, EarlierDecisions } from './results.t
 import type { AgentSpec, Allowance, CheckSpec, RunSpec, TaskSpec } from './specs.ts';
 import type { ReviewReason, Violation } from './verdicts.ts';
 
-/** A limit that was exceeded. */
-export interface Over {
-  /** `attempt`: one agent on one task. `agent`: all attempts of one agent. `run`: everything that the run started. */
-  readonly scope: 'attempt' | 'agent' | 'run';
-  /** The name of the task, agent or run. */
-  readonly who: string;
-  readonly what: keyof Allowance | 'wallTime';
-  readonly used: number;
-  readonly max: number;
-  /** Set if `max` is not a configured limit, but what the cost limits had left when the attempt started. */
-  readonly share?: true;
-  /** Set if the limit was not reached, but cannot be enforced, because the agent chose a model without a price. */
-  readonly isUnpriced?: true;
-}
+export type { Over };
 
 /**
  * `work.workspace` (idempotent) creates a private repository at `base`, and applies an earlier attempt's change if `from` is

@@ -8,7 +8,7 @@
  * the host.
  */
 import { writeFileSync } from 'node:fs';
-import type { work } from '../../../core/contracts/index.ts';
+import type { Over } from '../../../core/ports/index.ts';
 import type { Account } from '../exec.ts';
 import { NewPids } from './new-pids.ts';
 import { type ResourceUsage, measureUsage } from './process-table.ts';
@@ -26,7 +26,7 @@ export interface WatchedProgram {
    * Called when the program must be killed. `over` describes the exceeded limit. `shared` is true if other programs use the same
    * account, in which case this program is not at fault.
    */
-  over(over: work.Over, shared: boolean): void;
+  over(over: Over, shared: boolean): void;
 }
 
 /**
@@ -36,7 +36,7 @@ export interface WatchedProgram {
 export function findOverLimit<T extends Pick<WatchedProgram, 'pid' | 'accounts'>>(
   running: readonly T[],
   usageByPid: ReadonlyMap<number, ResourceUsage>,
-): { readonly who: T; readonly over: work.Over; readonly shared: boolean }[] {
+): { readonly who: T; readonly over: Over; readonly shared: boolean }[] {
   const accounts = new Map<string, { readonly account: Account; readonly users: T[]; readonly sum: ResourceUsage }>();
   for (const program of running) {
     const usage = usageByPid.get(program.pid);
@@ -52,7 +52,7 @@ export function findOverLimit<T extends Pick<WatchedProgram, 'pid' | 'accounts'>
   return [...accounts.values()].flatMap(({ account: { scope, who, allowance }, users, sum }) => {
     const resource = WATCHED_RESOURCES.find((each) => sum[each] > (allowance[each] ?? Infinity));
     if (resource === undefined) return [];
-    const over: work.Over = { scope, who, what: resource, used: sum[resource], max: allowance[resource]! };
+    const over: Over = { scope, who, what: resource, used: sum[resource], max: allowance[resource]! };
     return [{ who: users.at(-1)!, over, shared: users.length > 1 }];
   });
 }
