@@ -2,10 +2,10 @@
  * Cost per landed task under adaptive routing and under round robin. The agents are scripted (`scripted-pool.ts`); the scheduler, the
  * landing queue and the reputation are the real ones, in virtual time. Both strategies get the same tasks and the same luck.
  */
-import type { work } from '../src/core/contracts/index.ts';
-import { extractRunHistory } from '../src/features/run/history/reputation/history.ts';
-import { reputations, toStanding } from '../src/features/run/history/reputation/score.ts';
-import { type ScriptedAgent, ScriptedPool, tasks, USD } from '../test/features/run/routing/scripted-pool.ts';
+import type { work } from '../src/features/runs/contracts/index.ts';
+import { extractRunHistory } from '../src/features/runs/history/reputation/history.ts';
+import { reputations, toStanding } from '../src/features/runs/history/reputation/score.ts';
+import { type ScriptedAgent, ScriptedPool, tasks, USD } from '../test/features/runs/routing/scripted-pool.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 
 const SEEDS = 20;

@@ -5,7 +5,7 @@
  */
 import { seededRandom } from '../src/core/kernel/index.ts';
 import { NO_FAULTS, simulate } from '../src/runtime/simulation/index.ts';
-import { agentSpec, BREAKS, PLAN, type Plan, taskSpec, WorkWorld } from '../test/features/run/simulation/work-world.ts';
+import { agentSpec, BREAKS, PLAN, type Plan, taskSpec, WorkWorld } from '../test/features/runs/simulation/work-world.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 
 const CHANGES = 100;

@@ -8,7 +8,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { utf8 } from '../src/core/kernel/index.ts';
 import { findJsonLimitProblem } from '../src/core/protocol/untrusted-json.ts';
-import { plain, readFindings, readTests } from '../src/features/run/checks/io/parse/index.ts';
+import { plain, readFindings, readTests } from '../src/features/runs/checks/io/parse/index.ts';
 import { connectSupervisor } from '../src/runtime/embedded/index.ts';
 import { compileGlob } from '../src/core/structures/glob.ts';
 import { hostileStorm } from '../test/fixtures/hostile-frames.ts';

@@ -2,8 +2,8 @@
  * How often attempts fail when the best-rated of eight simulated agents gets each task, and one task in ten goes to a random agent.
  * Baselines on the same draws: the plain success rate, and EigenTrust on the agents' own ratings.
  */
-import type { AttemptHistory } from '../src/features/run/history/reputation/history.ts';
-import { reputations } from '../src/features/run/history/reputation/score.ts';
+import type { AttemptHistory } from '../src/features/runs/history/reputation/history.ts';
+import { reputations } from '../src/features/runs/history/reputation/score.ts';
 import { seededRandom } from '../src/core/kernel/index.ts';
 import { eigenTrust } from '../src/core/trust/index.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';

@@ -22,7 +22,7 @@ interface GitHub extends AsyncDisposable {
   status(commit: string, context: string, state: string): void;
 }
 
-const STAND_IN = new URL('../test/features/forges/github-server.ts', import.meta.url);
+const STAND_IN = new URL('../test/features/runs/forges/github-server.ts', import.meta.url);
 const ALL = Number(process.env.BENCH_TICKETS ?? 1000); // about 1.5 s each on two cores
 const FIRST = ALL / 10;
 const OPEN = ALL / 2;

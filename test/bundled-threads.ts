@@ -8,7 +8,7 @@ import threads from 'node:worker_threads';
 const SOURCE = new URL('../src/', import.meta.url).href;
 const DIST = new URL('../dist/', import.meta.url).href;
 const SELF_CONTAINED = /\/(?:commit|index|prune|reading|replica|verify)-thread\.ts$/;
-const PURE_FUNCTIONS = `${SOURCE}features/run/verdict/pure-functions.ts`;
+const PURE_FUNCTIONS = `${SOURCE}features/runs/verdict/pure-functions.ts`;
 
 const bundled = (url) => new URL(String(url).replace(SOURCE, DIST).replace(/\.ts$/, '.js'));
 

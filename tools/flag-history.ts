@@ -2,13 +2,13 @@
  * Prints what the heuristics of screening find in the last commits of a repository, and how many commits two simple rules would flag
  * instead. A commit's message stands for its task. Usage: node tools/flag-history.ts REPOSITORY [COMMITS] [SKIP]
  */
-import { declaresDependencies } from '../src/features/run/verdict/core/screening/declared-dependencies.ts';
-import { readPatch } from '../src/features/run/verdict/core/screening/patch.ts';
-import * as functions from '../src/features/run/verdict/pure-functions.ts';
-import { screenChange } from '../src/features/run/verdict/screen-change.ts';
+import { declaresDependencies } from '../src/features/runs/verdict/core/screening/declared-dependencies.ts';
+import { readPatch } from '../src/features/runs/verdict/core/screening/patch.ts';
+import * as functions from '../src/features/runs/verdict/pure-functions.ts';
+import { screenChange } from '../src/features/runs/verdict/screen-change.ts';
 import { direct } from '../src/runtime/embedded/exec.ts';
-import { gitOk } from '../src/shared/workspace/repository/git.ts';
-import { diffTrees } from '../src/shared/workspace/repository/take.ts';
+import { gitOk } from '../src/features/runs/workspace/io/repository/git.ts';
+import { diffTrees } from '../src/features/runs/workspace/io/repository/take.ts';
 
 const [repository = '.', count = '500', skip = '0'] = process.argv.slice(2);
 const KEYWORDS = /\b(?:fetch|curl|wget|requests|socket|https?)\b/;

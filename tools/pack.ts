@@ -9,7 +9,7 @@ import { buildIfStale } from './build/dist.ts';
 import { reachableFiles, removeInternalDeclarations } from './pack/declarations.ts';
 
 rmSync('dist', { recursive: true, force: true });
-const projects = ['src/surfaces/cli', 'src/entry', 'src/features/run/goals', 'src/features/decide/core'];
+const projects = ['src/surfaces/cli', 'src/entry', 'src/features/runs/goals', 'src/features/decide/core'];
 execFileSync('node_modules/.bin/tsc', ['-b', ...projects], { stdio: 'inherit' });
 await buildIfStale();
 

@@ -62,4 +62,4 @@ jobs:
       - name: Replace the pinned Node
         run: ln -sf "$(command -v node)" node_modules/.bin/node
       - run: npm start
-      - run: npm test -- test/features/run/conflicts.test.ts test/features/fleet/engine/recovery.test.ts
+      - run: npm test -- test/features/runs/conflicts.test.ts test/features/fleet/engine/recovery.test.ts

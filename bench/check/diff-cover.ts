@@ -2,8 +2,8 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { work } from '../../src/core/contracts/index.ts';
-import { isTestFile } from '../../src/features/run/verdict/core/screening/file-roles.ts';
+import type { work } from '../../src/features/runs/contracts/index.ts';
+import { isTestFile } from '../../src/features/runs/verdict/core/screening/file-roles.ts';
 
 /** Some reports count comments, brackets and imports, which Skein leaves out of a change. */
 const WITHOUT_CODE = /^\s*(?:[{}()[\];,\s]*$|\/\/|\/?\*|#|import\b|from \S+ import\b)/;

@@ -1,8 +1,8 @@
 /** Replays recorded conversations as concurrent model agents send them, with the agent's own probe and labels. */
 import { type LlamaServer, sumTokens, type Tokens } from '../../examples/cost/llama-server.ts';
 import type { ChatRequest } from '../../examples/cost/record-run.ts';
-import { Seats, SlotCache } from '../../src/shared/agents/model/slot-cache.ts';
-import { probeServer } from '../../src/shared/llm/server-probe.ts';
+import { Seats, SlotCache } from '../../src/features/runs/agents/io/model/slot-cache.ts';
+import { probeServer } from '../../src/platform/llm/server-probe.ts';
 
 export interface Schedule {
   readonly agents: number;

@@ -5,9 +5,9 @@
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describeChange } from '../../src/features/run/verdict/reviewer/prompt.ts';
-import { holdReason } from '../../src/features/run/verdict/reviewer/review-change.ts';
-import { REPRODUCTION_MANIFEST } from '../../src/shared/agents/reproduction-prompt.ts';
+import { describeChange } from '../../src/features/runs/verdict/reviewer/prompt.ts';
+import { holdReason } from '../../src/features/runs/verdict/reviewer/review-change.ts';
+import { REPRODUCTION_MANIFEST } from '../../src/features/runs/agents/io/reproduction-prompt.ts';
 import { type Issue, type Patch, RECORDINGS } from './patch-set.ts';
 
 export interface Reviews {

@@ -1,11 +1,11 @@
 /** `skein/ai-sdk`: durable agents with the AI SDK. It needs the package `ai`. */
 
 // # AI SDK
-export { durable, type ModelSettings } from '../features/llm/ai-sdk/durable.ts';
-export type { CallSettings, DurableCallOptions } from '../features/llm/ai-sdk/settings.ts';
-export { chatAgent } from '../features/llm/ai-sdk/chat.ts';
-export { agentTool } from '../features/llm/ai-sdk/agent-tool.ts';
-export { learnFacts, type LearnFactsOptions } from '../features/llm/ai-sdk/facts.ts';
+export { durable, type ModelSettings } from '../features/fleet/llm/ai-sdk/durable.ts';
+export type { CallSettings, DurableCallOptions } from '../features/fleet/llm/ai-sdk/settings.ts';
+export { chatAgent } from '../features/fleet/llm/ai-sdk/chat.ts';
+export { agentTool } from '../features/fleet/llm/ai-sdk/agent-tool.ts';
+export { learnFacts, type LearnFactsOptions } from '../features/fleet/llm/ai-sdk/facts.ts';
 
 // # Models and chats
 export {
@@ -33,4 +33,4 @@ export {
   shared,
   type UiMessage,
   type UsageReport,
-} from '../features/llm/index.ts';
+} from '../features/fleet/llm/index.ts';

@@ -145,6 +145,6 @@ export type {
   PullRequestDraft,
   Ticket,
   Tracker,
-} from '../features/forges/types.ts';
+} from '../features/runs/forges/types.ts';
 
 export * from './contracts-and-errors.ts';

@@ -36,7 +36,7 @@ export type { Retention } from '../runtime/embedded/store/pruning/retention.ts';
 export {
   /** Contracts for a trading system: signals, allocations, orders and fills. */
   trading,
-} from '../core/contracts/index.ts';
+} from '../features/fleet/contracts/index.ts';
 export { approvalKey, PENDING_APPROVAL, verifyApproval } from '../features/fleet/calls/order-approvals.ts';
 
 export type * from './result-types.ts';

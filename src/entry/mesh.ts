@@ -47,7 +47,12 @@ export type {
   MeshTextMethods,
   MeshTextOptions,
 } from '../features/fleet/mesh/verb-types.ts';
-export type { CurrentValueInfo, MemberConflict, MeshHealth, SectorHealthReport } from '../features/mesh/core/members/types.ts';
+export type {
+  CurrentValueInfo,
+  MemberConflict,
+  MeshHealth,
+  SectorHealthReport,
+} from '../features/fleet/mesh/core/members/types.ts';
 export type { ClassExclusion, MeshRoutingMethods } from '../features/fleet/mesh/routing/routing-types.ts';
 export type { OnCall } from '../features/fleet/mesh/routing/on-call-hours.ts';
 export type { GatherMethod } from '../features/fleet/mesh/gather/gather-method.ts';

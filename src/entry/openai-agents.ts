@@ -1,9 +1,9 @@
 /** `skein/openai-agents`: durable agents with the OpenAI Agents SDK. It needs the package `@openai/agents`. */
 
 // # OpenAI Agents SDK
-export { durableRun, type DurableRunOptions } from '../features/llm/openai-agents/durable-run.ts';
-export { type AgentChatOptions, chatAgent } from '../features/llm/openai-agents/chat.ts';
-export { agentTool } from '../features/llm/openai-agents/agent-tool.ts';
+export { durableRun, type DurableRunOptions } from '../features/fleet/llm/openai-agents/durable-run.ts';
+export { type AgentChatOptions, chatAgent } from '../features/fleet/llm/openai-agents/chat.ts';
+export { agentTool } from '../features/fleet/llm/openai-agents/agent-tool.ts';
 
 // # Models and chats
 export {
@@ -31,4 +31,4 @@ export {
   shared,
   type UiMessage,
   type UsageReport,
-} from '../features/llm/index.ts';
+} from '../features/fleet/llm/index.ts';

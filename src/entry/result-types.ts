@@ -18,9 +18,9 @@ export type {
   StartOptions,
   ResumeLimits,
   ReplayReport,
-} from '../features/run/types.ts';
+} from '../features/runs/types.ts';
 export type { ExplanationLine, DeadLetterDone } from '../platform/types.ts';
 export type { Explanation as RunExplanation } from '../operations/ledger/types.ts';
-export type { RaisedLimit } from '../platform/default-limits.ts';
+export type { RaisedLimit } from '../features/runs/plan/default-limits.ts';
 export type { DrillReport, HaltRow, HaltAnswer, ResumeReport, OperatorsReport } from '../platform/halt/types.ts';
 export type { FleetLedgers, ForkReport, EntryProofReport } from '../operations/ledger/types.ts';

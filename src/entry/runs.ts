@@ -2,12 +2,12 @@
 
 // # Runs
 export { openRuns } from '../operations/repo/open.ts';
-export { hasFullSandbox } from '../platform/required-sandbox.ts';
+export { hasFullSandbox } from '../features/runs/workspace/required-sandbox.ts';
 export type { Runs } from '../operations/repo/types.ts';
 export type { NextStep } from '../platform/next-step.ts';
 export type { Outcome, Problem } from '../platform/types.ts';
-export type { RunRequest, AgentChoice, CheckChoice } from '../features/run/types.ts';
-export type { Allowances } from '../platform/default-limits.ts';
+export type { RunRequest, AgentChoice, CheckChoice } from '../features/runs/types.ts';
+export type { Allowances } from '../features/runs/plan/default-limits.ts';
 export type {
   Prepared,
   LiveRun,
@@ -17,7 +17,7 @@ export type {
   LandReport,
   LeftOutTask,
   PublishOptions,
-} from '../features/run/types.ts';
+} from '../features/runs/types.ts';
 export type {
   AddedTasks,
   AddTaskOptions,
@@ -31,15 +31,15 @@ export type {
   TaskAttributes,
   TaskCheckout,
   TaskEditOptions,
-} from '../features/run/index.ts';
-export type { AgentList, AgentProfile, AgentReputation } from '../features/run/history/reputation/types.ts';
-export type { CheckOptions, CheckReport } from '../features/run/change-check/types.ts';
-export type { DraftOptions, PlanDraft } from '../features/run/tasks/drafting/types.ts';
+} from '../features/runs/index.ts';
+export type { AgentList, AgentProfile, AgentReputation } from '../features/runs/history/reputation/types.ts';
+export type { CheckOptions, CheckReport } from '../features/runs/change-check/types.ts';
+export type { DraftOptions, PlanDraft } from '../features/runs/tasks/drafting/types.ts';
 export type { HaltRequest, HaltReport } from '../platform/halt/types.ts';
-export type { LedgerReport } from '../features/run/types.ts';
+export type { LedgerReport } from '../features/runs/types.ts';
 
 // # Goals
-export { defineGoal } from '../features/run/goals/engine/goal-definition.ts';
+export { defineGoal } from '../features/runs/goals/engine/goal-definition.ts';
 export type {
   GoalPack,
   Goal,
@@ -47,10 +47,10 @@ export type {
   GoalScene,
   GoalPlan,
   GoalPrograms,
-} from '../features/run/goals/engine/goal-types.ts';
+} from '../features/runs/goals/engine/goal-types.ts';
 export type {
   /** The types of a run's records and specifications, such as `work.TaskSpec` and `work.ProbeSpec`. */
   work,
-} from '../core/contracts/index.ts';
+} from '../features/runs/contracts/index.ts';
 
 export * from './contracts-and-errors.ts';

@@ -3,9 +3,9 @@
  * repository. A task may have a "ticket": the issue in a tracker from which `skein watch` created it. A task's "verdict" is the
  * result of the last call to its coding agent.
  */
-import type { work } from '../core/contracts/index.ts';
+import type { work } from '../features/runs/contracts/index.ts';
 import { SkeinError } from '../core/kernel/index.ts';
-import { completionLabel } from '../core/protocol/runs/completion.ts';
+import { completionLabel } from '../features/runs/contracts/completion.ts';
 import { type AgentState, listStates } from '../features/fleet/inspect/states.ts';
 import { ProblemError } from '../platform/problem.ts';
 import type { CodingRequest } from './coding/contract.ts';

@@ -80,3 +80,4 @@ export { reviseIn, sharedUserScope, storesOfUser, userScopes } from './memory/us
 export { selectWritableMemories } from './memory/targets.ts';
 export type { selectMembers } from './mesh-members.ts';
 export type { translateSentence } from './sentence-model.ts';
+export type { builtInContracts } from './catalogue.ts';

@@ -47,7 +47,7 @@ export async function directorySpending(home: string, moved: readonly string[], 
 
 export async function runSpending(home: string, { hasRuns, from }: SpendingRange): Promise<SpendingSheet> {
   if (!hasRuns || !['runs', 'spending'].some((name) => existsSync(join(home, name)))) return EMPTY;
-  const { readRunSpending } = await import('../features/run/history/spending.ts');
+  const { readRunSpending } = await import('../features/runs/history/spending.ts');
   const { charges, unreadable } = await readRunSpending(repositoryPlaces(dirname(home), process.env, home), from);
   const totals = charges.map(({ at, agent, model, cost, tokens, isEstimate, unknownAttempts }): SpendingEntry => {
     const amounts = { nanoUsd: cost * 1000, estimatedNanoUsd: isEstimate ? cost * 1000 : 0, tokens, unknownAttempts };

@@ -1,7 +1,7 @@
 /** The requests and results that pass between the operations and a `Deployment`. */
 import type { NodeAnswer } from '../features/fleet/index.ts';
 import type { FlowApprovals, Signers } from '../features/fleet/engine/index.ts';
-import type { LedgerReport } from '../features/run/index.ts';
+import type { LedgerReport } from '../features/runs/index.ts';
 import type { HaltReport } from '../platform/index.ts';
 import type { Explanation } from './ledger/types.ts';
 import type { ClusterLedgers, FleetLedgers } from './ledger/index.ts';

@@ -1,9 +1,9 @@
 import { request } from 'node:http';
 import { afterEach, expect, it } from 'vitest';
-import type { work } from '../core/contracts/index.ts';
+import type { work } from '../features/runs/contracts/index.ts';
 import { Metrics, serveHealth } from '../runtime/embedded/index.ts';
-import type { RunView } from '../features/run/types.ts';
-import { RunWatch } from '../features/run/monitoring.ts';
+import type { RunView } from '../features/runs/types.ts';
+import { RunWatch } from '../features/runs/monitoring.ts';
 
 const closing: (() => unknown)[] = [];
 afterEach(async () => {

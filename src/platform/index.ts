@@ -28,15 +28,6 @@ export { locateHome, findProjectRoot } from './home-location.ts';
 export type { HaltRow, DrillReport, HaltReport, HaltRequest, OperatorsReport, ResumeReport, HaltAnswer } from './halt/types.ts';
 export { NEXT_ACTIONS, type NextStep, nextStep } from './next-step.ts';
 export type { Outcome, Problem, DeadLetterDone, SubjectTrace, ExplanationLine } from './types.ts';
-export type { RaisedLimit, Allowances } from './default-limits.ts';
-export {
-  UNATTENDED_DAILY_USD,
-  mergeAllowances,
-  NO_ALLOWANCES,
-  raisedLimits,
-  defaultAllowances,
-  defaultConcurrency,
-} from './default-limits.ts';
 export {
   commandLetters,
   countByAudience,
@@ -110,5 +101,4 @@ export type { followProxyVariables } from './proxy.ts';
 export type { limitOldGeneration, limitYoungGeneration } from './heap-growth.ts';
 export type { ActorAsker, actorAsker, Askable, Asker, askHostActor, AsyncHandlers, dispatchRequest } from './ask.ts';
 export { inEmptyContext } from './empty-context.ts';
-export { hasFullSandbox, SANDBOX_WAIVER, sandboxProblem } from './required-sandbox.ts';
 export type { awaitCheck, findRunningChecks, registerCheck } from './halt/running-checks.ts';

@@ -4,8 +4,8 @@ import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { runInProcess } from '../features/run/process.ts';
-import { git, repository } from '../features/run/repositories.ts';
+import { runInProcess } from '../features/runs/process.ts';
+import { git, repository } from '../features/runs/repositories.ts';
 import { scaled, SOAK } from '../seeds.ts';
 import { BIN } from '../support/cli.ts';
 import { temporaryDirectory } from '../support/temporary.ts';

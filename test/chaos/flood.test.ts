@@ -2,7 +2,7 @@ import { closeSync, ftruncateSync, openSync, writeSync } from 'node:fs';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { git, repository, request, runToEnd, shell } from '../features/run/repositories.ts';
+import { git, repository, request, runToEnd, shell } from '../features/runs/repositories.ts';
 
 describe('resource exhaustion', () => {
   it('an agent that prints 1 GB is killed at the output limit', async ({ annotate }) => {

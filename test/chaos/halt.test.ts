@@ -13,8 +13,8 @@ import {
   type Skein,
   runInProcess,
   supervisorPid,
-} from '../features/run/process.ts';
-import { repository } from '../features/run/repositories.ts';
+} from '../features/runs/process.ts';
+import { repository } from '../features/runs/repositories.ts';
 import { scaled } from '../seeds.ts';
 import { until } from '../support/poll.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { fleetOf, git, repository } from '../features/run/repositories.ts';
-import { type Ended, killHard, leftoverProcesses, skein, type Skein } from '../features/run/process.ts';
+import { fleetOf, git, repository } from '../features/runs/repositories.ts';
+import { type Ended, killHard, leftoverProcesses, skein, type Skein } from '../features/runs/process.ts';
 import { until } from '../support/poll.ts';
 
 /** How long its agents take is said anew at each sitting. */

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { detectSandbox } from '../../src/runtime/embedded/index.ts';
-import { round } from '../features/run/rounds.ts';
+import { round } from '../features/runs/rounds.ts';
 import { scaled, SEED } from '../seeds.ts';
 
 const { mode } = await detectSandbox();

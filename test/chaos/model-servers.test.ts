@@ -7,7 +7,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { type ModelServers, openModels } from '../../src/entry/index.ts';
-import { freePort } from '../../src/shared/workspace/index.ts';
+import { freePort } from '../../src/features/runs/workspace/io/index.ts';
 import { tinyModel } from '../features/models/tiny-model.ts';
 import { scaled } from '../seeds.ts';
 import { temporaryDirectory } from '../support/temporary.ts';

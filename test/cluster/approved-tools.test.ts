@@ -1,8 +1,8 @@
 // A node is killed while it runs an approved tool, and the next node must not run that tool again.
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { bankServer, shopSource } from '../features/llm/bank.ts';
-import { modelServer } from '../features/llm/model-server.ts';
+import { bankServer, shopSource } from '../features/fleet/llm/bank.ts';
+import { modelServer } from '../features/fleet/llm/model-server.ts';
 import { until } from '../support/poll.ts';
 import { hasCluster, useCluster } from './cluster.ts';
 
@@ -13,7 +13,10 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, an approved tool', { tim
     const bank = await bankServer(() => {});
     const cluster = await servers.create({ partitions: 1, leaseMs: 5000 });
     const model = await modelServer();
-    const file = cluster.write('fleet.ts', shopSource(join(import.meta.dirname, '../features/llm/sdks.ts'), 1, model, bank));
+    const file = cluster.write(
+      'fleet.ts',
+      shopSource(join(import.meta.dirname, '../features/fleet/llm/sdks.ts'), 1, model, bank),
+    );
     const node = await cluster.up(file);
     await cluster.skein(['send', 'support', '{"chat":"a","text":"refund A"}', '--home', node.home]);
     await until(async () =>

@@ -3,8 +3,8 @@ import { fleet } from 'skein/fleet';
 import { describe, expect, it } from 'vitest';
 import { expectVerified, tablesWith } from '../features/fleet/erasure.ts';
 import { clusterPlace } from '../features/fleet/places.ts';
-import { modelServer, shop } from '../features/llm/model-server.ts';
-import { SDKS } from '../features/llm/sdks.ts';
+import { modelServer, shop } from '../features/fleet/llm/model-server.ts';
+import { SDKS } from '../features/fleet/llm/sdks.ts';
 import { hasCluster, useCluster } from './cluster.ts';
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a deleted chat', { timeout: 120_000 }, () => {

@@ -1,8 +1,8 @@
 import { fleet } from 'skein/fleet';
 import { describe, expect, it } from 'vitest';
-import { modelServer } from '../features/llm/model-server.ts';
-import { SDKS } from '../features/llm/sdks.ts';
-import { storedChatTests } from '../features/llm/stored-chats.ts';
+import { modelServer } from '../features/fleet/llm/model-server.ts';
+import { SDKS } from '../features/fleet/llm/sdks.ts';
+import { storedChatTests } from '../features/fleet/llm/stored-chats.ts';
 import { hasCluster, useCluster } from './cluster.ts';
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, chats on two nodes', { timeout: 120_000 }, () => {

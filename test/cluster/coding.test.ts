@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { readClusterStatus } from '../../src/features/fleet/cluster/control/status.ts';
 import { agent, defineContract, fleet, openRuns, Type } from '../../src/entry/index.ts';
 import { filesWith } from '../features/fleet/erasure.ts';
-import { git } from '../features/run/repositories.ts';
+import { git } from '../features/runs/repositories.ts';
 import { isRunning, Job, scene, team } from '../operations/coding/scene.ts';
 import { until } from '../support/poll.ts';
 import { hasCluster, useCluster } from './cluster.ts';

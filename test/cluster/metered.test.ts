@@ -1,5 +1,5 @@
 import { describe } from 'vitest';
-import { meteredTests } from '../features/llm/metered.ts';
+import { meteredTests } from '../features/fleet/llm/metered.ts';
 import { hasCluster, useCluster } from './cluster.ts';
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, on two nodes', () => {

@@ -1,10 +1,10 @@
 // Sub-agents run in other partitions than their caller, and on other nodes.
 import { fleet } from 'skein/fleet';
 import { describe, expect, it } from 'vitest';
-import { pendingApprovalId, site } from '../features/llm/chat-client.ts';
-import { modelServer } from '../features/llm/model-server.ts';
-import { expectUsersWithinLimits } from '../features/llm/supervised.ts';
-import { billingAgent, team, TEAMS } from '../features/llm/supervisor.ts';
+import { pendingApprovalId, site } from '../features/fleet/llm/chat-client.ts';
+import { modelServer } from '../features/fleet/llm/model-server.ts';
+import { expectUsersWithinLimits } from '../features/fleet/llm/supervised.ts';
+import { billingAgent, team, TEAMS } from '../features/fleet/llm/supervisor.ts';
 import { hasCluster, useCluster } from './cluster.ts';
 
 const POLLING = { timeout: 60_000, interval: 20 };

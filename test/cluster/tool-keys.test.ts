@@ -1,11 +1,11 @@
 // A tool's request is cut off by the end of its node, and the next node sends it again.
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { modelServer } from '../features/llm/model-server.ts';
+import { modelServer } from '../features/fleet/llm/model-server.ts';
 import { until } from '../support/poll.ts';
 import { hasCluster, useCluster } from './cluster.ts';
 
-const SDKS = join(import.meta.dirname, '../features/llm/sdks.ts');
+const SDKS = join(import.meta.dirname, '../features/fleet/llm/sdks.ts');
 
 /** Each SDK calls a tool that is a step and one that is none. They print their keys and never return. */
 const source = (sdks, url) => `import { currentStep } from 'skein/ai-sdk';

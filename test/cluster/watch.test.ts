@@ -1,10 +1,10 @@
 import { appendFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { LocalForge } from '../../examples/watch/local-forge.ts';
-import { readCaller } from '../../src/features/run/caller.ts';
+import { readCaller } from '../../src/features/runs/caller.ts';
 import { repositoryPlaces } from '../../src/runtime/embedded/places.ts';
 import { watchFleet } from '../../src/entry/index.ts';
-import { git } from '../features/run/repositories.ts';
+import { git } from '../features/runs/repositories.ts';
 import { isRunning, scene } from '../operations/coding/scene.ts';
 import { until } from '../support/poll.ts';
 import { hasCluster, useCluster } from './cluster.ts';

@@ -5,7 +5,7 @@ import { globSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { COMMANDS } from '../../src/surfaces/cli/commands.ts';
-import { parseSkeinFile, SkeinFile } from '../../src/features/run/config/index.ts';
+import { parseSkeinFile, SkeinFile } from '../../src/features/runs/config/index.ts';
 import { parseFlags, RunEvent } from '../../src/surfaces/shared/index.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 

@@ -1,7 +1,7 @@
 /** Follows the console guide. For the reader's clicks it sends the page's requests; jobs.test.ts makes the clicks in Chromium. */
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { FIX, OWN_TEST } from '../features/run/evidence/project.ts';
+import { FIX, OWN_TEST } from '../features/runs/evidence/project.ts';
 import { freePort } from '../runtime/nats/server.ts';
 import { scratchProject } from './examples.ts';
 import { followGuide } from './guide.ts';

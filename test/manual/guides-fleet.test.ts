@@ -4,7 +4,7 @@ import { rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { hasPython } from '../features/fleet/external/fleets.ts';
-import { modelServer } from '../features/llm/model-server.ts';
+import { modelServer } from '../features/fleet/llm/model-server.ts';
 import { freePort } from '../runtime/nats/server.ts';
 import { scratchProject } from './examples.ts';
 import { followGuide } from './guide.ts';

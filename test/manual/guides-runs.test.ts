@@ -1,6 +1,6 @@
 /** Follows the guides about runs of coding agents from top to bottom, and checks the opening examples of their reference pages. */
 import { expect, test } from 'vitest';
-import { parseSkeinFile } from '../../src/features/run/config/index.ts';
+import { parseSkeinFile } from '../../src/features/runs/config/index.ts';
 import { blockOf, blocksOf } from './examples.ts';
 import { followGuide } from './guide.ts';
 import { shopProject } from './shop-project.ts';

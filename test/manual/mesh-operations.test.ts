@@ -1,6 +1,6 @@
 /** The examples of the reference for operating a mesh, and the exit codes that it promises. */
 import { expect, onTestFinished, test } from 'vitest';
-import { calls, endpoint } from '../features/run/model-agent/endpoint.ts';
+import { calls, endpoint } from '../features/runs/model-agent/endpoint.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
 const MEMBERS = `

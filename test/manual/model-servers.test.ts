@@ -1,6 +1,6 @@
 /** The proxies of the model servers guide, with two loopback servers and a free port in place of its addresses. */
 import { expect, onTestFinished, test } from 'vitest';
-import { endpoint, repliesWith } from '../features/run/model-agent/endpoint.ts';
+import { endpoint, repliesWith } from '../features/runs/model-agent/endpoint.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
 test.for([0, 1])(

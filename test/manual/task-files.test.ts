@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { ATTRIBUTES } from '../../src/features/run/tasks/core/draft.ts';
-import { parseTasks } from '../../src/features/run/tasks/core/task-file.ts';
-import { REVIEW_KINDS } from '../../src/core/protocol/runs/run-options.ts';
+import { ATTRIBUTES } from '../../src/features/runs/tasks/core/draft.ts';
+import { parseTasks } from '../../src/features/runs/tasks/core/task-file.ts';
+import { REVIEW_KINDS } from '../../src/features/runs/contracts/run-options.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
 const REFERENCE = 'docs/reference/task-files.md';

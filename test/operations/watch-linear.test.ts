@@ -2,8 +2,8 @@
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { jsonLines } from '../features/fleet/running-fleets.ts';
-import { startGitHub } from '../features/forges/github-server.ts';
-import { startLinear } from '../features/forges/linear-server.ts';
+import { startGitHub } from '../features/runs/forges/github-server.ts';
+import { startLinear } from '../features/runs/forges/linear-server.ts';
 import { scratchProject } from '../manual/examples.ts';
 
 // As pasted: a mention, a label with a decomposed accent and a no-break space, and carriage returns.

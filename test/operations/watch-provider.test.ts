@@ -2,7 +2,7 @@
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { LocalForge } from '../../examples/watch/local-forge.ts';
-import { notionalPriceNotes } from '../../src/features/run/plan/notional-prices.ts';
+import { notionalPriceNotes } from '../../src/features/runs/plan/notional-prices.ts';
 import { watchFleet } from '../../src/entry/index.ts';
 import { opened } from '../features/fleet/running-fleets.ts';
 import { Job, scene, team } from './coding/scene.ts';

@@ -6,8 +6,8 @@ import { expect, it } from 'vitest';
 import { LocalForge } from '../../examples/watch/local-forge.ts';
 import { openRuns, watchFleet } from '../../src/entry/index.ts';
 import { opened } from '../features/fleet/running-fleets.ts';
-import { runInProcess } from '../features/run/process.ts';
-import { git } from '../features/run/repositories.ts';
+import { runInProcess } from '../features/runs/process.ts';
+import { git } from '../features/runs/repositories.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 import { scene } from './coding/scene.ts';
 

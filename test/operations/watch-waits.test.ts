@@ -6,7 +6,7 @@ import { agent, fleet, watchFleet } from '../../src/entry/index.ts';
 import { Changed, Progressed, Work, Worked } from '../../src/operations/watch/messages.ts';
 import { NEW_TICKET } from '../../src/operations/watch/ticket-state.ts';
 import { opened } from '../features/fleet/running-fleets.ts';
-import { git } from '../features/run/repositories.ts';
+import { git } from '../features/runs/repositories.ts';
 import { scene } from './coding/scene.ts';
 
 function service(options = {}) {

@@ -5,7 +5,7 @@ import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { BUNDLED_PACKAGES } from '../../tools/build/packages.ts';
-import { git } from '../features/run/repositories.ts';
+import { git } from '../features/runs/repositories.ts';
 import { SOAK } from '../seeds.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 

@@ -3,8 +3,8 @@ import { execFileSync, spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { accessSync, constants, lstatSync, mkdirSync, readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
-import { COMPILED } from '../features/run/process.ts';
-import { git } from '../features/run/repositories.ts';
+import { COMPILED } from '../features/runs/process.ts';
+import { git } from '../features/runs/repositories.ts';
 
 export interface CommandResult {
   readonly code: number | null;

@@ -6,8 +6,8 @@ import { buildSync } from 'esbuild';
 import { expect, it } from 'vitest';
 import { loadedFiles } from '../../tools/bench/loaded-files.ts';
 import { publicEntries } from '../../tools/build/entries.ts';
-import { COMPILED, environment } from '../features/run/process.ts';
-import { HAS_FULL_SANDBOX, repository } from '../features/run/repositories.ts';
+import { COMPILED, environment } from '../features/runs/process.ts';
+import { HAS_FULL_SANDBOX, repository } from '../features/runs/repositories.ts';
 import { BIN } from '../support/cli.ts';
 
 const evaluate = (program, ...flags) =>

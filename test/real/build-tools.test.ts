@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { homedir } from 'node:os';
 import { describe, expect, it } from 'vitest';
-import { hookedProject } from '../features/run/checks/hooked-project.ts';
+import { hookedProject } from '../features/runs/checks/hooked-project.ts';
 
 const has = (program) => spawnSync('sh', ['-c', `command -v ${program}`]).status === 0;
 

@@ -8,8 +8,8 @@ import { fleet } from 'skein/fleet';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { runCli } from '../features/fleet/places.ts';
 import { newHome, opened } from '../features/fleet/running-fleets.ts';
-import { modelServer, shop } from '../features/llm/model-server.ts';
-import { SDKS } from '../features/llm/sdks.ts';
+import { modelServer, shop } from '../features/fleet/llm/model-server.ts';
+import { SDKS } from '../features/fleet/llm/sdks.ts';
 import { executable, openBrowser } from '../fixtures/browser.ts';
 
 const POLLING = { timeout: 30_000, interval: 50 };

@@ -5,10 +5,10 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFil
 import { join } from 'node:path';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { freePort } from '../../src/shared/workspace/index.ts';
+import { freePort } from '../../src/features/runs/workspace/io/index.ts';
 import { newHome } from '../features/fleet/running-fleets.ts';
-import { modelServer, shop } from '../features/llm/model-server.ts';
-import { team } from '../features/llm/supervisor.ts';
+import { modelServer, shop } from '../features/fleet/llm/model-server.ts';
+import { team } from '../features/fleet/llm/supervisor.ts';
 import { executable, openBrowser } from '../fixtures/browser.ts';
 import { BIN } from '../support/cli.ts';
 import { matrix } from '../seeds.ts';

@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
-import { outcome, project } from '../features/run/checks/changes.ts';
+import { outcome, project } from '../features/runs/checks/changes.ts';
 
 const hasCmake = spawnSync('sh', ['-c', 'command -v cmake && command -v cc']).status === 0;
 

@@ -1,7 +1,7 @@
 /** A pull request is opened from a task's page, in Chromium and on a real Gitea. */
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import { project } from '../features/run/moving-main.ts';
-import { git } from '../features/run/repositories.ts';
+import { project } from '../features/runs/moving-main.ts';
+import { git } from '../features/runs/repositories.ts';
 import { noChromium, openConsole } from '../surfaces/console/harness.ts';
 import { startApi } from '../surfaces/http/fixture.ts';
 import { hasGitea, sharedGitea } from './gitea.ts';

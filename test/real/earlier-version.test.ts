@@ -1,10 +1,10 @@
 /** A run that an earlier version recorded: its ledger names no rules, and its room wrote other records. */
 import { beforeAll, expect, it, vi } from 'vitest';
 import type { Runs, Outcome } from '../../src/entry/index.ts';
-import { parseEntryBody, readRunLogs } from '../../src/features/run/history/run-logs.ts';
-import { WorkActor } from '../../src/features/run/core/index.ts';
-import { runInProcess } from '../features/run/process.ts';
-import { git, repository, request, runToEnd, shell } from '../features/run/repositories.ts';
+import { parseEntryBody, readRunLogs } from '../../src/features/runs/history/run-logs.ts';
+import { WorkActor } from '../../src/features/runs/core/index.ts';
+import { runInProcess } from '../features/runs/process.ts';
+import { git, repository, request, runToEnd, shell } from '../features/runs/repositories.ts';
 
 let top = '';
 let fleet: Runs;

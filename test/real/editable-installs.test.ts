@@ -3,11 +3,11 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { matrix } from '../seeds.ts';
-import { runCheck } from '../../src/features/run/checks/io/run.ts';
-import { confiner } from '../../src/features/run/workspace/confinement.ts';
+import { runCheck } from '../../src/features/runs/checks/io/run.ts';
+import { confiner } from '../../src/features/runs/workspace/confinement.ts';
 import { connectSupervisor } from '../../src/runtime/embedded/index.ts';
 import { canConfine } from '../runtime/supervisor/confined-machine.ts';
-import { check, Repository } from '../features/run/checks/repository.ts';
+import { check, Repository } from '../features/runs/checks/repository.ts';
 
 // Only in CI: the build backends come from the registry.
 const hasPip = process.env.CI !== undefined && spawnSync('python3', ['-m', 'pip', '-V']).status === 0;

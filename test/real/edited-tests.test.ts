@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { outcome, project } from '../features/run/checks/changes.ts';
+import { outcome, project } from '../features/runs/checks/changes.ts';
 import { INTEROP } from '../seeds.ts';
 
 const has = (tool: string): boolean => spawnSync('sh', ['-c', `command -v ${tool}`]).status === 0;

@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createOpenAICompatible } from '@ai-sdk/openai-compatible';
 import { expect, it, onTestFinished } from 'vitest';
-import { freePort } from '../../src/shared/workspace/index.ts';
+import { freePort } from '../../src/features/runs/workspace/io/index.ts';
 import { newHome, opened } from '../features/memory/embeddings-server.ts';
 import { tinyModel } from '../features/models/tiny-model.ts';
 

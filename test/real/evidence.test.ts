@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { closeSync, constants, openSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, it, vi } from 'vitest';
-import { viewFromRecords, withRunningLanes } from '../../src/features/run/projection.ts';
+import { viewFromRecords, withRunningLanes } from '../../src/features/runs/projection.ts';
 import { readStore } from '../../src/runtime/embedded/store/reading.ts';
 import { matrix } from '../seeds.ts';
 import { hasRealAgents, type IsolatedMachine, isolatedMachine, NOBODY } from './isolated-machine.ts';

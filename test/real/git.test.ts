@@ -3,11 +3,11 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { appendFileSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import * as repository from '../../src/shared/workspace/index.ts';
-import { FIX, project, REPRODUCTION, TASK } from '../features/run/evidence/project.ts';
-import { skein } from '../features/run/process.ts';
-import { land, twoTasks } from '../features/run/repository/land.ts';
-import { bench, commit, executable, exists, makeRepository, sh, unicodeDirectory } from '../features/run/repository/support.ts';
+import * as repository from '../../src/features/runs/workspace/io/index.ts';
+import { FIX, project, REPRODUCTION, TASK } from '../features/runs/evidence/project.ts';
+import { skein } from '../features/runs/process.ts';
+import { land, twoTasks } from '../features/runs/repository/land.ts';
+import { bench, commit, executable, exists, makeRepository, sh, unicodeDirectory } from '../features/runs/repository/support.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 import { TOOLS } from './hooked-checks.ts';
 

@@ -1,7 +1,7 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
-import { environment, skein } from '../features/run/process.ts';
-import { repository } from '../features/run/repositories.ts';
+import { environment, skein } from '../features/runs/process.ts';
+import { repository } from '../features/runs/repositories.ts';
 
 // Only in CI: JUnit comes from the registry.
 const hasGradle = process.env.CI !== undefined && spawnSync('sh', ['-c', 'command -v gradle']).status === 0;

@@ -2,8 +2,8 @@
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import type { work } from '../../src/core/contracts/index.ts';
-import { project } from '../features/run/checks/changes.ts';
+import type { work } from '../../src/features/runs/contracts/index.ts';
+import { project } from '../features/runs/checks/changes.ts';
 import { matrix } from '../seeds.ts';
 
 const has = (tool: string): boolean => spawnSync('sh', ['-c', `command -v ${tool}`]).status === 0;

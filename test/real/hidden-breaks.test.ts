@@ -1,6 +1,6 @@
 /** Changes that break tested behaviour while every check stays green. */
 import { describe, expect, it } from 'vitest';
-import { outcome, project } from '../features/run/checks/changes.ts';
+import { outcome, project } from '../features/runs/checks/changes.ts';
 
 const GOOD = 'add() { echo $(($1 + $2)); }\n';
 const BAD = 'add() { echo $(($1 * $2)); }\n';

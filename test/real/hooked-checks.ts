@@ -4,7 +4,7 @@ import { mkdirSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { runCheck } from '../../src/features/run/checks/io/run.ts';
+import { runCheck } from '../../src/features/runs/checks/io/run.ts';
 import { fileBlobs } from '../../src/runtime/embedded/blobs.ts';
 import { direct } from '../../src/runtime/embedded/exec.ts';
 import { scratchProject } from '../manual/examples.ts';

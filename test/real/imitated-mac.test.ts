@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { CALCULATOR } from '../features/run/repositories.ts';
+import { CALCULATOR } from '../features/runs/repositories.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 
 const IMITATE = join(import.meta.dirname, '../fixtures/mac/imitate.sh');

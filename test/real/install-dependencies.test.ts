@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { userWith, writeFiles } from '../features/run/checks/installing.ts';
+import { userWith, writeFiles } from '../features/runs/checks/installing.ts';
 import { INTEROP } from '../seeds.ts';
 
 const has = (tool: string): boolean => spawnSync('sh', ['-c', `command -v ${tool}`]).status === 0;

@@ -3,9 +3,9 @@ import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { testedNothing } from '../../src/features/run/checks/io/verdicts.ts';
-import { findRegressions } from '../../src/features/run/verdict/core/landing-rule.ts';
-import { COMPLETE, hookedProject } from '../features/run/checks/hooked-project.ts';
+import { testedNothing } from '../../src/features/runs/checks/io/verdicts.ts';
+import { findRegressions } from '../../src/features/runs/verdict/core/landing-rule.ts';
+import { COMPLETE, hookedProject } from '../features/runs/checks/hooked-project.ts';
 import { matrix } from '../seeds.ts';
 
 const TOOLS = join(process.env.XDG_CACHE_HOME ?? join(homedir(), '.cache'), 'skein-ci');

@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { openModels } from '../../src/entry/index.ts';
-import { freePort } from '../../src/shared/workspace/index.ts';
+import { freePort } from '../../src/features/runs/workspace/io/index.ts';
 import { tinyModel } from '../features/models/tiny-model.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 

@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { fleetOf, git, repository, request, runToEnd, shell } from '../features/run/repositories.ts';
+import { fleetOf, git, repository, request, runToEnd, shell } from '../features/runs/repositories.ts';
 
 it('skein land refuses work that fails or cannot be checked on the current branch', async ({ annotate }) => {
   await annotate('a whole run, and three landings');

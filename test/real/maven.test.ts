@@ -1,9 +1,9 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
-import { detectChecks } from '../../src/features/run/checks/io/detection/detect.ts';
-import { treeOnDisk } from '../../src/features/run/checks/io/detection/redetect.ts';
-import { runCheck } from '../../src/features/run/checks/io/run.ts';
-import { writeFiles, userWith } from '../features/run/checks/installing.ts';
+import { detectChecks } from '../../src/features/runs/checks/io/detection/detect.ts';
+import { treeOnDisk } from '../../src/features/runs/checks/io/detection/redetect.ts';
+import { runCheck } from '../../src/features/runs/checks/io/run.ts';
+import { writeFiles, userWith } from '../features/runs/checks/installing.ts';
 import { BIN } from '../support/cli.ts';
 
 // Only in CI: plugins come from the registry, and go to the user's local repository.

@@ -10,7 +10,7 @@ import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { CreateBucketCommand, S3Client } from '@aws-sdk/client-s3';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { freePort } from '../../src/shared/workspace/index.ts';
+import { freePort } from '../../src/features/runs/workspace/io/index.ts';
 import { getObject, putObject, withObjectStorage } from '../../src/operations/object-storage.ts';
 import { cli, expectVerified, shop, visit } from '../features/fleet/erasure.ts';
 import { embeddedPlace } from '../features/fleet/places.ts';

@@ -11,7 +11,7 @@ import { prometheusRules } from '../../src/platform/index.ts';
 import { monitoringMount } from '../../src/surfaces/http/index.ts';
 import { hasCluster, useCluster } from '../cluster/cluster.ts';
 import { newHome } from '../features/fleet/running-fleets.ts';
-import { repository, request, runToEnd, shell } from '../features/run/repositories.ts';
+import { repository, request, runToEnd, shell } from '../features/runs/repositories.ts';
 import { startApi } from '../surfaces/http/fixture.ts';
 
 const hasPrometheus = ['prometheus', 'promtool'].every((program) => spawnSync(program, ['--version']).status === 0);

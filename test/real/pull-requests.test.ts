@@ -1,8 +1,8 @@
 /** `skein pr RUN TASK` on a real Gitea. */
 import { expect, it, vi } from 'vitest';
-import { commit, project } from '../features/run/moving-main.ts';
-import { runInProcess } from '../features/run/process.ts';
-import { git } from '../features/run/repositories.ts';
+import { commit, project } from '../features/runs/moving-main.ts';
+import { runInProcess } from '../features/runs/process.ts';
+import { git } from '../features/runs/repositories.ts';
 import { hasGitea, sharedGitea } from './gitea.ts';
 
 it.skipIf(!hasGitea)(

@@ -3,8 +3,8 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { environment, skein } from '../features/run/process.ts';
-import { git, repository } from '../features/run/repositories.ts';
+import { environment, skein } from '../features/runs/process.ts';
+import { git, repository } from '../features/runs/repositories.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 import { matrix } from '../seeds.ts';
 

@@ -1,7 +1,7 @@
 /** The events of pytest, unittest and Django, in the two sets of releases that `.ci/run full runs` installs. */
 import { existsSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { readTests } from '../../src/features/run/checks/io/index.ts';
+import { readTests } from '../../src/features/runs/checks/io/index.ts';
 import { checkerOf, runHooked, TOOLS } from './hooked-checks.ts';
 
 const FIRST = `${TOOLS}-runners/python/bin`;

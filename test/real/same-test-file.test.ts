@@ -3,9 +3,9 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { manifest, scripted, write } from '../features/run/evidence/project.ts';
-import { skein } from '../features/run/process.ts';
-import { repository } from '../features/run/repositories.ts';
+import { manifest, scripted, write } from '../features/runs/evidence/project.ts';
+import { skein } from '../features/runs/process.ts';
+import { repository } from '../features/runs/repositories.ts';
 
 const ENV = { RUSTUP_HOME: process.env.RUSTUP_HOME ?? join(homedir(), '.rustup') };
 const plugin = (name, version) => `<plugin><artifactId>maven-${name}-plugin</artifactId><version>${version}</version></plugin>`;

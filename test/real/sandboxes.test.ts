@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'vitest';
 import { matrix } from '../seeds.ts';
-import { findPreset } from '../../src/shared/agents/presets/preset-table.ts';
+import { findPreset } from '../../src/features/runs/agents/io/presets/preset-table.ts';
 import { hasBwrap } from '../runtime/supervisor/confined-machine.ts';
 import { AGENTS_BIN } from './install-agents.ts';
 import { hasRealAgents, isolatedMachine, NOBODY } from './isolated-machine.ts';

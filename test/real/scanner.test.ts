@@ -1,8 +1,8 @@
 /** The SARIF of a real scanner decides what lands. */
 import { spawnSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
-import { runInProcess } from '../features/run/process.ts';
-import { git, repository } from '../features/run/repositories.ts';
+import { runInProcess } from '../features/runs/process.ts';
+import { git, repository } from '../features/runs/repositories.ts';
 
 const hasRuff = spawnSync('ruff', ['--version']).status === 0;
 

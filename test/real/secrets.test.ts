@@ -1,8 +1,8 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { skein } from '../features/run/process.ts';
-import { git, repository } from '../features/run/repositories.ts';
+import { skein } from '../features/runs/process.ts';
+import { git, repository } from '../features/runs/repositories.ts';
 import { pathsContaining } from '../support/stored-files.ts';
 
 const KEY = 'dummy-0000-1111-2222-3333';

@@ -4,8 +4,8 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { stringify } from 'yaml';
-import { skein } from '../features/run/process.ts';
-import { repository } from '../features/run/repositories.ts';
+import { skein } from '../features/runs/process.ts';
+import { repository } from '../features/runs/repositories.ts';
 
 const has = (program) => spawnSync(program, ['--version']).status === 0;
 const TIMEOUT = { timeout: 300_000 };

@@ -6,8 +6,8 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { stringify } from 'yaml';
-import { skein } from '../features/run/process.ts';
-import { repository } from '../features/run/repositories.ts';
+import { skein } from '../features/runs/process.ts';
+import { repository } from '../features/runs/repositories.ts';
 
 const has = (program) => spawnSync(program, ['--version']).status === 0;
 const TIMEOUT = { timeout: 300_000 };

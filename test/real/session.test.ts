@@ -1,9 +1,9 @@
 /** `skein open --agent claude` with the real Claude Code in its interactive mode, against the scripted model. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { readRunSpending } from '../../src/features/run/history/spending.ts';
+import { readRunSpending } from '../../src/features/runs/history/spending.ts';
 import { repositoryPlaces } from '../../src/runtime/embedded/places.ts';
-import { hasScript, inTerminal } from '../features/run/session-terminal.ts';
+import { hasScript, inTerminal } from '../features/runs/session-terminal.ts';
 import { hasClaude, isolatedMachine, NOBODY } from './isolated-machine.ts';
 import { inOrder } from './scripted-model.ts';
 

@@ -4,9 +4,9 @@ import { existsSync, globSync, mkdirSync, readdirSync, readFileSync, rmSync, wri
 import { userInfo } from 'node:os';
 import { dirname, join } from 'node:path';
 import { describe, it } from 'vitest';
-import { clone } from '../features/run/elsewhere.ts';
-import { skein } from '../features/run/process.ts';
-import { git, repository } from '../features/run/repositories.ts';
+import { clone } from '../features/runs/elsewhere.ts';
+import { skein } from '../features/runs/process.ts';
+import { git, repository } from '../features/runs/repositories.ts';
 import { freePort } from '../runtime/nats/server.ts';
 import { until } from '../support/poll.ts';
 import { temporaryDirectory } from '../support/temporary.ts';

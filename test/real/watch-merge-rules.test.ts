@@ -1,6 +1,6 @@
 // Required checks, failures on the base and merge styles, on a real Gitea.
 import { expect, it } from 'vitest';
-import { openForge } from '../../src/features/forges/index.ts';
+import { openForge } from '../../src/features/runs/forges/index.ts';
 import { hasGitea } from './gitea.ts';
 import { RARELY, SLOWLY, watched } from './watch-service.ts';
 

@@ -1,8 +1,8 @@
 // How each surface shows evidence, reproductions and candidates, from hand-built records.
 import { Value } from 'typebox/value';
 import { describe, expect, it } from 'vitest';
-import { commitMessage } from '../../src/features/run/delivery/core/commit-message.ts';
-import { pullRequestText } from '../../src/features/run/delivery/pull-request-text.ts';
+import { commitMessage } from '../../src/features/runs/delivery/core/commit-message.ts';
+import { pullRequestText } from '../../src/features/runs/delivery/pull-request-text.ts';
 import { buildVerdict } from '../../src/operations/coding/verdict.ts';
 import { requestComment, statusComment, statusText } from '../../src/operations/watch/ticket-text.ts';
 import { compareAgents } from '../../src/surfaces/cli/run/comparison.ts';

@@ -3,9 +3,9 @@ import { execFileSync } from 'node:child_process';
 import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { FIX, project, REPRODUCTION } from '../features/run/evidence/project.ts';
-import { skeinInProcess } from '../features/run/process.ts';
-import { fleetOf, git, repository } from '../features/run/repositories.ts';
+import { FIX, project, REPRODUCTION } from '../features/runs/evidence/project.ts';
+import { skeinInProcess } from '../features/runs/process.ts';
+import { fleetOf, git, repository } from '../features/runs/repositories.ts';
 import { startApi } from './http/fixture.ts';
 
 function terminal(top, agent) {

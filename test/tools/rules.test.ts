@@ -28,13 +28,18 @@ const home = ['', 'home', 'somebody', 'skein'].join('/'); // put together here, 
 
 /** rule, what is planted, and what tidy must say about it. */
 const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Planted, says: string])[] = [
-  ['features', 'a feature without a README', { 'src/features/mesh/a.ts': '' }, 'src/features/mesh:1: add a README.md'],
+  [
+    'features',
+    'a feature without a README',
+    { 'src/features/fleet/mesh/a.ts': '' },
+    'src/features/fleet/mesh:1: add a README.md',
+  ],
   [
     'features',
     'too many loose files',
     {
-      'src/features/run/README.md': '',
-      ...Object.fromEntries(Array.from({ length: 13 }, (_, i) => [`src/features/run/a${i}.ts`, ''])),
+      'src/features/runs/README.md': '',
+      ...Object.fromEntries(Array.from({ length: 13 }, (_, i) => [`src/features/runs/a${i}.ts`, ''])),
     },
     'has 13 loose source files',
   ],
@@ -52,25 +57,25 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     'layers',
     'a lower module imports a higher one',
     { 'src/core/kernel/a.ts': "\nimport { x } from '../budget/index.ts';" },
-    'src/core/kernel/a.ts:2: core/kernel may not import core/budget: communicate through a contract',
+    'src/core/kernel/a.ts:2: core/kernel may not import features/runs/budget: communicate through a contract',
   ],
   [
     'layers',
     'a domain module imports another',
-    { 'src/features/mesh/core/a.ts': "export { x } from '../../memory/core/index.ts';" },
-    'features/mesh/core may not import features/memory/core',
+    { 'src/features/fleet/mesh/core/a.ts': "export { x } from '../../memory/core/index.ts';" },
+    'features/fleet/mesh/core may not import features/memory/core',
   ],
   [
     'layers',
     'the host imports a domain module',
     { 'src/core/host/a.ts': "import '../budget/index.ts';" },
-    'core/host may not import core/budget',
+    'core/host may not import features/runs/budget',
   ],
   [
     'layers',
     'a feature imports an operation',
-    { 'src/features/run/a.ts': "import '../../operations/repo/index.ts';" },
-    'features/run may not import operations/repo',
+    { 'src/features/runs/a.ts': "import '../../operations/repo/index.ts';" },
+    'features/runs may not import operations/repo',
   ],
   [
     'layers',
@@ -81,8 +86,8 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'layers',
     'the shared contracts import a feature',
-    { 'src/core/contracts/a.ts': "import '../../features/mesh/core/index.ts';" },
-    'core/contracts may not import features/mesh/core',
+    { 'src/core/contracts/a.ts': "import '../../features/fleet/mesh/core/index.ts';" },
+    'core/contracts may not import features/fleet/mesh/core',
   ],
   [
     'layers',
@@ -100,7 +105,7 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     'layers',
     'a feature imports the I/O of another',
     { 'src/features/fleet/a.ts': "import '../mesh/io/index.ts';" },
-    'features/fleet may not import features/mesh/io',
+    'features/fleet may not import features/fleet/mesh/io',
   ],
   [
     'layers',
@@ -111,8 +116,8 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'layers',
     'an adapter imports its feature',
-    { 'src/features/run/checks/io/a.ts': "import '../../index.ts';" },
-    'features/run/checks/io may not import features/run:',
+    { 'src/features/runs/checks/io/a.ts': "import '../../index.ts';" },
+    'features/runs/checks/io may not import features/runs:',
   ],
   [
     'layers',
@@ -123,8 +128,8 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'layers',
     'shared code imports a feature',
-    { 'src/shared/llm/a.ts': "import '../../features/fleet/engine/index.ts';" },
-    'shared/llm may not import features/fleet/engine',
+    { 'src/platform/llm/a.ts': "import '../../features/fleet/engine/index.ts';" },
+    'platform/llm may not import features/fleet/engine',
   ],
   [
     'layers',
@@ -183,8 +188,8 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'layers',
     'a surface imports the core of a feature',
-    { 'src/surfaces/cli/a.ts': "import '../../features/run/core/index.ts';" },
-    'surfaces/cli may not import features/run/core',
+    { 'src/surfaces/cli/a.ts': "import '../../features/runs/core/index.ts';" },
+    'surfaces/cli may not import features/runs/core',
   ],
   [
     'layers',
@@ -195,43 +200,43 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'layers',
     'a surface imports a domain module',
-    { 'src/surfaces/cli/a.ts': "const room = await import('../../core/budget/index.ts');" },
-    'surfaces/cli may not import core/budget',
+    { 'src/surfaces/cli/a.ts': "const room = await import('../../features/runs/budget/index.ts');" },
+    'surfaces/cli may not import features/runs/budget',
   ],
   [
     'layers',
     'src imports a tool',
-    { 'src/core/budget/a.ts': "import { tokenize } from '../../../tools/tidy/tokens.ts';" },
+    { 'src/features/runs/budget/a.ts': "import { tokenize } from '../../../tools/tidy/tokens.ts';" },
     'from outside src',
   ],
   [
     'layers',
     'a module imports its own package',
-    { 'src/core/budget/a.ts': "import { run } from 'skein';" },
+    { 'src/features/runs/budget/a.ts': "import { run } from 'skein';" },
     'imports the package itself',
   ],
   [
     'references',
     'a project references a higher layer',
     { 'src/core/protocol/tsconfig.json': '{ "references": [{ "path": "../budget" }] }' },
-    'core/protocol may not refer to core/budget',
+    'core/protocol may not refer to features/runs/budget',
   ],
   [
     'references',
     'a module below runtime is given the types of Node',
-    { 'src/core/budget/tsconfig.json': '{ "compilerOptions": { "types": ["node"] } }' },
+    { 'src/features/runs/budget/tsconfig.json': '{ "compilerOptions": { "types": ["node"] } }' },
     'is deterministic',
   ],
   [
     'exports',
     'a file reaches past the index.ts of another module',
-    { 'src/core/budget/a.ts': "import { Lanes } from '../kernel/lanes.ts';" },
+    { 'src/features/runs/budget/a.ts': "import { Lanes } from '../kernel/lanes.ts';" },
     'imports a name that core/kernel does not export: import src/core/kernel/index.ts',
   ],
   [
     'exports',
     'a test reaches past the index.ts of another module',
-    { 'src/core/budget/a.test.ts': "import { Lanes } from '../kernel/lanes.ts';" },
+    { 'src/features/runs/budget/a.test.ts': "import { Lanes } from '../kernel/lanes.ts';" },
     'does not export',
   ],
   [
@@ -239,7 +244,7 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     'a file imports a name that index.ts does not re-export from that file',
     {
       'src/core/kernel/index.ts': "export { Lanes } from './lanes.ts';",
-      'src/core/budget/a.ts': "import { type Lane, Lanes } from '../kernel/lanes.ts';",
+      'src/features/runs/budget/a.ts': "import { type Lane, Lanes } from '../kernel/lanes.ts';",
     },
     'does not export',
   ],
@@ -280,14 +285,19 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'no-node',
     'a module of Node below runtime',
-    { 'src/core/budget/a.ts': "import { readFileSync } from 'node:fs';" },
+    { 'src/features/runs/budget/a.ts': "import { readFileSync } from 'node:fs';" },
     'imports node:fs: declare a port, or make it an activity',
   ],
-  ['no-node', 'an import at run time below runtime', { 'src/core/budget/a.ts': "const x = import('./b.ts');" }, 'is a promise'],
+  [
+    'no-node',
+    'an import at run time below runtime',
+    { 'src/features/runs/budget/a.ts': "const x = import('./b.ts');" },
+    'is a promise',
+  ],
   ['no-clock', 'Date.now', { 'src/core/host/a.ts': 'const now = Date.now();' }, 'take `now` from the context'],
   ['no-clock', 'new Date()', { 'src/core/host/a.ts': 'const now = new Date();' }, 'take `now` from the context'],
   ['no-clock', 'Date()', { 'src/core/host/a.ts': 'const now = Date();' }, 'take `now` from the context'],
-  ['no-random', 'Math.random', { 'src/core/budget/a.ts': 'const x = Math.random();' }, 'take `random` from the context'],
+  ['no-random', 'Math.random', { 'src/features/runs/budget/a.ts': 'const x = Math.random();' }, 'take `random` from the context'],
   ...[
     'setTimeout(f, 1)',
     'setInterval(f, 1)',
@@ -305,30 +315,30 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     'new WeakRef(x)',
     'f?.toLocaleString()',
     '`${await x}`',
-  ].map((code) => ['no-waiting', code, { 'src/core/budget/a.ts': code }, 'src/core/budget/a.ts:1: '] as const),
-  ['exact-math', 'Math.exp', { 'src/features/mesh/core/a.ts': 'const x = Math.exp(1);' }, 'Math.exp is not exact'],
+  ].map((code) => ['no-waiting', code, { 'src/features/runs/budget/a.ts': code }, 'src/features/runs/budget/a.ts:1: '] as const),
+  ['exact-math', 'Math.exp', { 'src/features/fleet/mesh/core/a.ts': 'const x = Math.exp(1);' }, 'Math.exp is not exact'],
   [
     'exact-math',
     'exponentiation of a non-literal',
-    { 'src/features/mesh/core/a.ts': 'const x = y ** 2;' },
+    { 'src/features/fleet/mesh/core/a.ts': 'const x = y ** 2;' },
     'exact only between integer literals',
   ],
   [
     'test-names',
     'a test with a label for a name',
-    { 'src/core/budget/a.test.ts': "it('works', () => {});" },
+    { 'src/features/runs/budget/a.test.ts': "it('works', () => {});" },
     '"works" is not a sentence about behaviour',
   ],
   [
     'test-names',
     'a test that is skipped for good',
-    { 'src/core/budget/a.test.ts': "it.skip('lands what is green', () => {});" },
+    { 'src/features/runs/budget/a.test.ts': "it.skip('lands what is green', () => {});" },
     'it.skip must not be committed',
   ],
   [
     'test-names',
     'a test that runs alone',
-    { 'src/core/budget/a.test.ts': "describe.only('x', () => {});" },
+    { 'src/features/runs/budget/a.test.ts': "describe.only('x', () => {});" },
     'describe.only must not be committed',
   ],
   [
@@ -385,7 +395,7 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'owners',
     'a second circuit breaker',
-    { 'src/core/budget/a.ts': 'export class CircuitBreaker {}' },
+    { 'src/features/runs/budget/a.ts': 'export class CircuitBreaker {}' },
     'second circuit breaker: use the one of core/structures',
   ],
   ['owners', 'a second retry schedule', { 'src/core/host/a.ts': 'const backoffMs = (n: number) => n;' }, 'second retry schedule'],
@@ -395,9 +405,9 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     { 'src/surfaces/cli/a.ts': "import { DatabaseSync } from 'node:sqlite';" },
     'surfaces/cli may not import node:sqlite',
   ],
-  ['file-names', 'a name in camel case', { 'src/core/budget/taskQueue.ts': '' }, 'not lower-case-kebab'],
-  ['file-names', 'a name that says nothing', { 'src/core/budget/string-utils.ts': '' }, '"utils" says nothing'],
-  ['file-names', 'a folder that says nothing', { 'src/core/budget/helpers/a.ts': '' }, '"helpers" says nothing'],
+  ['file-names', 'a name in camel case', { 'src/features/runs/budget/taskQueue.ts': '' }, 'not lower-case-kebab'],
+  ['file-names', 'a name that says nothing', { 'src/features/runs/budget/string-utils.ts': '' }, '"utils" says nothing'],
+  ['file-names', 'a folder that says nothing', { 'src/features/runs/budget/helpers/a.ts': '' }, '"helpers" says nothing'],
   ['machine-paths', 'a path of one machine', { 'docs/start.md': `\n\nopen ${home}` }, 'docs/start.md:3: names the machine path'],
   [
     'licence',
@@ -417,7 +427,7 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'type-checked',
     'a file that switches the compiler off',
-    { 'src/core/budget/a.ts': '// @ts-nocheck' },
+    { 'src/features/runs/budget/a.ts': '// @ts-nocheck' },
     'switches the compiler off',
   ],
   [
@@ -468,8 +478,8 @@ describe('tidy', () => {
       interface Handle { readonly performance: number; async: boolean }
     `;
     const files = {
-      'src/core/budget/innocent.ts': innocent,
-      'src/core/budget/a.test.ts': "it('waits for a child', async () => { await x; });",
+      'src/features/runs/budget/innocent.ts': innocent,
+      'src/features/runs/budget/a.test.ts': "it('waits for a child', async () => { await x; });",
     };
     for (const rule of RULES) {
       if (!['licence', 'modules', 'test-owners'].includes(rule.name)) expect(findings(rule.name, files)).toEqual([]);
@@ -484,7 +494,7 @@ describe('tidy', () => {
       'src/core/contracts/index.ts': "export * as work from './work.ts';",
       'src/platform/a.ts': `import { type Reading, readStore as read } from '../runtime/embedded/store/reading.ts';
         import '../runtime/embedded/checking.ts';
-        import * as work from '../core/contracts/work.ts';`,
+        import * as work from '../features/runs/contracts/work.ts';`,
     };
     expect(findings('exports', files)).toEqual([]);
   });
@@ -568,7 +578,7 @@ describe('the static checks in a copy of the project skeleton', () => {
     plant('src/core/host/room.ts', "import { here } from '../budget/index.ts';\nexport const there: number = here;\n");
     plant('src/core/protocol/files.ts', "import { readFileSync } from 'node:fs';\nexport const read: unknown = readFileSync;\n");
     plant('src/core/contracts/later.ts', 'export const later: unknown = setTimeout(() => {}, 1);\n');
-    plant('src/core/budget/print.ts', 'export function print(): void {\n  console.log(process.pid);\n}\n');
+    plant('src/features/runs/budget/print.ts', 'export function print(): void {\n  console.log(process.pid);\n}\n');
     const { code, out } = run('tsc', '-b');
     expect(code).not.toBe(0);
     expect(out).toMatch(/src\/core\/kernel\/against\.ts.*TS(6059|6307)/);
@@ -606,7 +616,7 @@ describe('the static checks in a copy of the project skeleton', () => {
 
   it('tidy refuses rule violations and suggests a fix', () => {
     plant(
-      'src/core/budget/past.ts',
+      'src/features/runs/budget/past.ts',
       "import { here } from '../kernel/deep.ts';\nexport const wait: Promise<number> = Promise.resolve(here);\n",
     );
     const { code, out } = run('node', join(root, 'tools/tidy.ts'), '.');
@@ -614,9 +624,9 @@ describe('the static checks in a copy of the project skeleton', () => {
     expect(out).toContain(
       'src/core/kernel/against.ts:1: core/kernel may not import core/protocol: communicate through a contract',
     );
-    expect(out).toContain('src/core/budget/past.ts:1: imports a name that core/kernel does not export');
+    expect(out).toContain('src/features/runs/budget/past.ts:1: imports a name that core/kernel does not export');
     expect(out).toContain(
-      'src/core/budget/past.ts:2: uses Promise in a deterministic module: answer by callback or with effects',
+      'src/features/runs/budget/past.ts:2: uses Promise in a deterministic module: answer by callback or with effects',
     );
     expect(out).toContain('src/core/ports/now.ts:1: reads the clock by Date.now: take `now` from the context');
     expect(out).toContain('src/core/ports/node.ts:1: core/ports is deterministic and imports node:fs');

@@ -1,7 +1,7 @@
 /** The reference page of `skein.yaml` has every key of the schema, at any depth. */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { SkeinFile } from '../../src/features/run/config/index.ts';
+import { SkeinFile } from '../../src/features/runs/config/index.ts';
 
 const PAGE = readFileSync(new URL('../../docs/reference/skein-yaml.md', import.meta.url), 'utf8');
 

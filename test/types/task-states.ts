@@ -1,9 +1,9 @@
 /** Compile-time tests of the run actor's task states. Nothing here runs. */
-import type { work } from '../../src/core/contracts/index.ts';
-import type { RunState } from '../../src/features/run/core/actor/run-state.ts';
-import { isQueued, isReviewing } from '../../src/features/run/core/records.ts';
-import type { HeldTask, QueuedTask, ReadyTask, Task, VettingTask } from '../../src/features/run/core/task-states.ts';
-import { toLanded, toReady, toTaking, toVetting } from '../../src/features/run/core/task-transitions.ts';
+import type { work } from '../../src/features/runs/contracts/index.ts';
+import type { RunState } from '../../src/features/runs/core/actor/run-state.ts';
+import { isQueued, isReviewing } from '../../src/features/runs/core/records.ts';
+import type { HeldTask, QueuedTask, ReadyTask, Task, VettingTask } from '../../src/features/runs/core/task-states.ts';
+import { toLanded, toReady, toTaking, toVetting } from '../../src/features/runs/core/task-transitions.ts';
 
 declare function read<T>(value: T): T;
 

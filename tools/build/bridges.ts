@@ -8,7 +8,7 @@ import { type ExportConditions, packageExports, sourceFiles } from './entries.ts
  * These files are themselves given to the bundler, so that they use the application's copy of the OpenAI Agents SDK. A second copy would
  * not have its default client and key.
  */
-const WITH_APPLICATION = sourceFiles(['entry/openai-agents.ts', 'features/llm/openai-agents/**/*.ts']);
+const WITH_APPLICATION = sourceFiles(['entry/openai-agents.ts', 'features/fleet/llm/openai-agents/**/*.ts']);
 const VALUE_IMPORT = /^(?:import|export) (?!type )[^;']*?from '(\.[^']+)'/gm;
 
 /** The modules that those files load from the installed package. */

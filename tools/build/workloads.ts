@@ -5,7 +5,7 @@
 export type Workloads = Readonly<Record<string, readonly string[]>>;
 
 const start = ['surfaces/cli/{process,help/text}', 'platform/{heap-growth,proxy}'];
-const planning = [...start, 'operations/repo/open', 'features/run/plan/prepare', 'runtime/embedded/supervisor/probe'];
+const planning = [...start, 'operations/repo/open', 'features/runs/plan/prepare', 'runtime/embedded/supervisor/probe'];
 
 /** Each of these loads nothing that it does not need. Every further one divides the chunks of the others. */
 export const COMMON: Workloads = {
@@ -15,13 +15,13 @@ export const COMMON: Workloads = {
   portable: ['entry/member', 'features/decide/core/index'],
   supervisor: ['runtime/embedded/supervisor/main'],
   commits: ['runtime/embedded/store/commit-thread'],
-  screening: ['features/run/verdict/pure-functions'],
+  screening: ['features/runs/verdict/pure-functions'],
   status: [
     ...start,
     'surfaces/cli/{run/commands/status,run/status-text,home/status,home/spending}',
     'operations/{directory/hosts,directory/status,repo/open,repo/task-list,spending-sources}',
-    'features/{fleet/inspect/spending,run/history/spending,run/history/task-change,run/plan/swarm}',
-    'shared/workspace/repository/open',
+    'features/{fleet/inspect/spending,runs/history/spending,runs/history/task-change,runs/plan/swarm}',
+    'features/runs/workspace/io/repository/open',
     'surfaces/cli/halt/commands/halt',
   ],
   fleet: ['entry/fleet'],
@@ -29,16 +29,16 @@ export const COMMON: Workloads = {
     ...planning,
     'surfaces/cli/run/commands/check',
     'operations/repo/check-change',
-    'features/run/change-check/judge-change',
+    'features/runs/change-check/judge-change',
   ],
   run: [
     ...planning,
     'surfaces/{cli/run/commands/run,console/assets,report/record,shared/diff/diff-page}',
     'operations/repo/{run-outline,run-start,task-list}',
-    'features/run/{config/read,delivery/task-places,history/evidence,live-run,tasks/core/task-file}',
-    'features/run/history/{run-cache,run-memory,reputation/archive}',
+    'features/runs/{config/read,delivery/task-places,history/evidence,live-run,tasks/core/task-file}',
+    'features/runs/history/{run-cache,run-memory,reputation/archive}',
     'platform/policy/policy',
-    'features/run/delivery/deliveries',
+    'features/runs/delivery/deliveries',
   ],
 };
 

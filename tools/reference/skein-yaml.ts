@@ -1,5 +1,5 @@
 /** `docs/reference/skein-yaml.md`, from the file's schema. */
-import { AGENTS, SkeinFile } from '../../src/features/run/config/index.ts';
+import { AGENTS, SkeinFile } from '../../src/features/runs/config/index.ts';
 import { code, fenced, page, table } from './markdown.ts';
 
 /** The part of JSON Schema that `skein.yaml` uses. */
@@ -99,7 +99,7 @@ export function skeinYamlPage(): string {
   const file = SkeinFile as unknown as Schema;
   const { checks, services, preview, regenerate, sandbox, watch, prices, limits, policies } = file.properties!;
   const job = (file.properties!.jobs as { additionalProperties?: typeof file }).additionalProperties!.anyOf![1]!;
-  return page('skein.yaml', 'src/features/run/config/skein-file.ts and tools/reference/skein-yaml.ts', [
+  return page('skein.yaml', 'src/features/runs/config/skein-file.ts and tools/reference/skein-yaml.ts', [
     'An optional file at the root of the repository. [`skein init`](cli.md#skein-init) writes one with the jobs of your CI and tries them, and `skein plan` shows the effective settings. [Flags](cli.md) take precedence over [environment variables](environment.md), which take precedence over this file. An unknown key or an invalid value is an error that names its line.',
     'For validation and completion in an editor, use the [JSON Schema](../../schema/skein-yaml.v1.json).',
     '## Example',

@@ -4,17 +4,17 @@ import { matchesGlob } from 'node:path';
 /** The first capability with a matching pattern owns the file. Patterns leave out `.test.ts`. */
 const PATTERNS = {
   watch: [
-    '{src,test}/features/forges/**',
+    '{src,test}/features/runs/forges/**',
     '{src,test}/operations/{watch,coding}/**',
     'test/operations/watch*',
     'test/cluster/{watch,coding}',
     'test/real/{console-pull-request,gitea,one-ticket,pull-requests,signed-commits,watch*}',
-    'test/features/run/pull-request*',
+    'test/features/runs/pull-request*',
     'examples/watch/**',
   ],
   llm: [
-    'src/shared/llm/**',
-    '{src,test}/features/{llm,models}/**',
+    'src/platform/llm/**',
+    '{src,test}/features/{fleet/llm,models}/**',
     'test/{chaos,manual}/model-servers',
     'test/real/{chat-page*,kv-admission,llama-slots,local-model-guide}',
     'examples/cost/**',
@@ -28,7 +28,7 @@ const PATTERNS = {
     'examples/memory/**',
   ],
   mesh: [
-    '{src,test}/features/{mesh,shards}/**',
+    '{src,test}/features/shards/**',
     '{src,test}/features/fleet/{mesh,shards}/**',
     'test/{chaos,cluster,manual,features/fleet}/{mesh*,gather,shards}',
     'test/chaos/liars',
@@ -68,8 +68,7 @@ const PATTERNS = {
     'test/real/{confinement,object-storage}',
   ],
   runs: [
-    'src/shared/{agents,workspace}/**',
-    '{src,test}/features/run/**',
+    '{src,test}/features/runs/**',
     'test/chaos/{interrupted,kill}',
     'test/manual/{check,guides-runs,reputation,run*,task-files}',
     'test/real/{acp,agent-memory,agents,attachments,draft,evidence,logins,logs,sandboxes,session,stop-hook}',

@@ -125,7 +125,7 @@ const STARTS: Readonly<Record<string, number>> = {
   'src/operations/repo/open.ts': 152, // whatever asks about runs: status, verify, halt
   'src/runtime/embedded/supervisor/main.ts': 61,
   'src/runtime/embedded/store/commit-thread.ts': 59,
-  'src/features/run/verdict/pure-functions.ts': 36,
+  'src/features/runs/verdict/pure-functions.ts': 36,
 };
 
 const starts: Rule = {
@@ -652,7 +652,7 @@ const modules: Rule = {
 
 const LOOSE_FILES_MAX = 12;
 /** The features whose files are grouped by job. */
-const GROUPED = ['run', 'fleet'];
+const GROUPED = ['runs', 'fleet'];
 
 const features: Rule = {
   name: 'features',

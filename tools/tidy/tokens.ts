@@ -1,5 +1,5 @@
 /** Tokens and imports of a source file. TypeScript 7 has no compiler API, so the rules read tokens. */
-import { lex } from '../../src/features/run/checks/io/selection/js-lexer.ts';
+import { lex } from '../../src/features/runs/checks/io/selection/js-lexer.ts';
 
 export interface Token {
   readonly kind: 'word' | 'number' | 'string' | 'regex' | 'punctuator' | 'comment';

@@ -6,15 +6,15 @@
 import { type Contract, ContractRegistry } from '../protocol/index.ts';
 import * as flow from './flow.ts';
 import * as host from './host.ts';
-import * as marketdata from './marketdata.ts';
 import * as memory from './memory.ts';
 import * as consensus from './memory-consensus.ts';
 import * as sync from './memory-sync.ts';
 import * as system from './system.ts';
-import * as trading from './trading.ts';
-import * as work from './work.ts';
 
-export const CATALOGUE: readonly (readonly [number: number, contract: Contract])[] = [
+export type Catalogue = readonly (readonly [number: number, contract: Contract])[];
+
+/** The contracts that every host announces. */
+export const CATALOGUE: Catalogue = [
   [1, system.HaltIntent],
   [2, system.ResumeIntent],
   [3, system.AuditEntry],
@@ -26,7 +26,7 @@ export const CATALOGUE: readonly (readonly [number: number, contract: Contract])
   [13, host.RestartDead],
 
   // 20 is reserved for the socket link in runtime/embedded/socket-trust.ts.
-  [21, work.HoldIntent],
+  // 21 belongs to runs.
   [22, host.Breach],
 
   [40, system.AlertEvent],
@@ -34,21 +34,7 @@ export const CATALOGUE: readonly (readonly [number: number, contract: Contract])
   [63, host.AdoptAgent],
   [64, host.ReleaseAgent],
 
-  [100, work.RunIntent],
-  [101, work.DrainIntent],
-  [102, work.KillIntent],
-  [103, work.ResumeIntent],
-  [104, work.TaskFound],
-  [105, work.WaitIntent],
-  [106, work.UsageIntent],
-  [107, work.ReviewIntent],
-  [108, work.AddTaskIntent],
-  [109, work.CancelTaskIntent],
-  [110, work.DeliveryIntent],
-  [111, work.ReplyIntent],
-  [112, work.OutwardIntent],
-  [113, work.DismissalIntent],
-  [114, work.SleepIntent],
+  // 100 to 199 belong to runs.
 
   // 200 to 213 are reserved.
 
@@ -64,15 +50,7 @@ export const CATALOGUE: readonly (readonly [number: number, contract: Contract])
   [397, flow.StopIntent],
   [398, flow.ApproveIntent],
 
-  [400, marketdata.TickEvent],
-  [401, marketdata.BarEvent],
-  [410, trading.OpportunityEvent],
-  [411, trading.AllocateIntent],
-  [412, trading.RiskContextState],
-  [413, trading.RouteIntent],
-  [414, trading.FillEvent],
-  [415, trading.AlertEvent],
-  [416, trading.SnapshotEvent],
+  // 400 to 449 belong to the trading contracts.
 
   // 450 to 456 are reserved.
 
@@ -126,9 +104,9 @@ export const CATALOGUE: readonly (readonly [number: number, contract: Contract])
   [571, memory.AdmittedEvent],
 ];
 
-/** Creates a registry with all built-in contracts, to which a fleet adds its own. */
-export function catalogue(): ContractRegistry {
+/** Creates a registry with the contracts of every host, and those of these features. */
+export function catalogue(...features: readonly Catalogue[]): ContractRegistry {
   const registry = new ContractRegistry();
-  for (const [number, contract] of CATALOGUE) registry.add(contract, number);
+  for (const [number, contract] of [CATALOGUE, ...features].flat()) registry.add(contract, number);
   return registry;
 }

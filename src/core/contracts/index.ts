@@ -1,15 +1,28 @@
 /** The contracts in the catalogue that every host announces, and the types that several layers share: pure data and types. */
 export * as flow from './flow.ts';
-export * as marketdata from './marketdata.ts';
 export * as memory from './memory.ts';
 export * as memoryConsensus from './memory-consensus.ts';
 export * as memoryMetadata from './memory-metadata.ts';
 export * as memorySync from './memory-sync.ts';
 export * as system from './system.ts';
-export * as trading from './trading.ts';
 export * as host from './host.ts';
-export * as work from './work.ts';
-export { catalogue, CATALOGUE } from './catalogue.ts';
+export { catalogue, type Catalogue, CATALOGUE } from './catalogue.ts';
+export {
+  Amount,
+  closed,
+  Count,
+  Decimal,
+  Key,
+  Positive,
+  Ratio,
+  recordSchema,
+  Sha256,
+  ShortText,
+  Signature,
+  Span,
+  Text,
+  Time,
+} from './field-schemas.ts';
 export {
   HOST_ACTOR,
   DEAD_TABLE,

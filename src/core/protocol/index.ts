@@ -2,32 +2,6 @@
  * The formats and protocols that hosts use to communicate and to store their history: envelopes, contracts, frames, keys and
  * handshakes, halt orders, and ledger entries.
  */
-export {
-  completionLabel,
-  completionText,
-  labelText,
-  requirementsLeftText,
-  requirementsTestedText,
-  comparisonNotes,
-  NO_TEST_RAN,
-  skipNotes,
-} from './runs/completion.ts';
-export { type AccountedHunk, accountedHunks, describeAccounted, type HunkAnswer } from './runs/accounted-hunks.ts';
-export { describeLeftOut, type LeftOut, mergeLeftOut } from './runs/left-out.ts';
-export { CANDIDATES_MAX, EVIDENCE_DEPTHS, REQUIRED_LABELS } from './runs/evidence-options.ts';
-export {
-  FLAG_KINDS,
-  type FlagKind,
-  REVIEW_KINDS,
-  type ReviewKind,
-  AGENT_FORMATS,
-  type AgentFormat,
-  PRESET_FORMATS,
-  PRESET_NAMES,
-  type PresetName,
-  ROUTING_STRATEGIES,
-  type RoutingStrategy,
-} from './runs/run-options.ts';
 export { isRetryable, type Refusal, type RefusalReason, REFUSALS } from './refusal.ts';
 export {
   type Coordination,
@@ -195,10 +169,7 @@ export {
 export { type HaltInForce, HaltLog } from './halts/halt-log.ts';
 export { type KeyFact, KeyHistory } from './identity/key-history.ts';
 export { metricHeader } from './metric-help.ts';
-export { type TaskReading, READINGS } from './runs/task-readings.ts';
 export { abortsWork, HALT_MODES, haltedState, type HaltMode, type WorkPhase } from './halts/halt-levels.ts';
 export { described } from './schemas/described.ts';
 export { userKey, userHash, looksShortened, scopeKey, SHORTENED_ID, isLinkScope, USER_SCOPE_PREFIX } from './user-key.ts';
 export { schemaFieldNames } from './schemas/json-schema.ts';
-export { isQuestion, messageTail } from './runs/questions.ts';
-export { errorOutsideTests, isErrorOutsideTests } from './runs/completion.ts';

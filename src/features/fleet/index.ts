@@ -152,3 +152,8 @@ export type { KeyFile } from './keys/key-file.ts';
 export type { rowsOf } from './keys/key-rows.ts';
 export type { Translation, TranslationRequest } from './mesh/translation-wire.ts';
 export type { TextChange } from './mesh/sentences.ts';
+export type { parseSentence, Reading } from './mesh/natural-language/grammar.ts';
+export type { Call, Scope } from './mesh/natural-language/calls.ts';
+export type { MODEL_TOOLS, checkCalls } from './mesh/natural-language/calls.ts';
+export type { LENGTH_MAX, nearestCommands } from './mesh/natural-language/grammar.ts';
+export type { atMost, availabilityKpi, checklistLine, Kpi, kpiLines, outageKpi, percentKpi } from './mesh/kpis.ts';

@@ -1,6 +1,6 @@
 /** The memory options `embeddings` and `reranker`: their types, their validation, and their defaults from the environment. */
 import { InvalidOptionError, is, type OptionRule, type OptionRules } from '../../core/kernel/index.ts';
-import { modelSource } from '../../shared/llm/model-source.ts';
+import { modelSource } from '../../platform/llm/model-source.ts';
 import { loadModel, localProvider, localReranker } from './io/models/local-models.ts';
 import type { Rerank } from './io/recall/rerank.ts';
 import type { EmbedderOptions } from './io/vectors/embedder.ts';

@@ -29,7 +29,7 @@ import {
   verifySnapshot,
   withSnapshot,
 } from '../../runtime/embedded/index.ts';
-import { bundleRefs, workingTrees } from '../../shared/workspace/index.ts';
+import { bundleRefs, workingTrees } from '../../features/runs/workspace/io/index.ts';
 import { type Base, openBase, START_CHAIN } from './base.ts';
 import {
   ArchiveError,
@@ -48,7 +48,7 @@ import {
 } from './io/index.ts';
 import { type BackupManifest, BUNDLE, KEYS } from './manifest.ts';
 import { refuse } from '../../platform/problem.ts';
-import { viewFromRecords } from '../../features/run/projection.ts';
+import { viewFromRecords } from '../../features/runs/projection.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { KEY_FILE } from '../../runtime/embedded/store/encryption.ts';
 import { type BackupSite, findBackupSite } from './site.ts';

@@ -47,7 +47,7 @@ import {
   RESTORING_REF,
   setOwnRefs,
   unbundle,
-} from '../../shared/workspace/index.ts';
+} from '../../features/runs/workspace/io/index.ts';
 import {
   Archive,
   ArchiveError,

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { direct } from '../../runtime/embedded/index.ts';
-import { locateRepository } from '../../shared/workspace/repository/open.ts';
+import { locateRepository } from '../../features/runs/workspace/io/repository/open.ts';
 
 export interface BackupSite {
   readonly home: string;

@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, symlink
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
 import { temporaryDirectory } from '../../../test/support/temporary.ts';
-import { ForgeError } from '../../features/forges/index.ts';
+import { ForgeError } from '../../features/runs/forges/index.ts';
 import { attachmentsDirectory, removeAbandonedAttachments, withAttachments } from './attachments.ts';
 
 const PNG = Buffer.from('89504e470d0a1a0a00', 'hex');

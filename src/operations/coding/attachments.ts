@@ -9,9 +9,9 @@ import { mkdir, readdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { truncateAfter } from '../../core/kernel/truncate.ts';
-import { ForgeError } from '../../features/forges/index.ts';
-import { ATTACHMENT_LIMITS, ATTACHMENT_NOTES, safeStem } from '../../shared/agents/attachments.ts';
-import { imageFormat, NOT_AN_IMAGE } from '../../shared/agents/images.ts';
+import { ForgeError } from '../../features/runs/forges/index.ts';
+import { ATTACHMENT_LIMITS, ATTACHMENT_NOTES, safeStem } from '../../features/runs/agents/io/attachments.ts';
+import { imageFormat, NOT_AN_IMAGE } from '../../features/runs/agents/io/images.ts';
 import { type Places, removeAbandonedFiles, temporaryName } from '../../runtime/embedded/index.ts';
 import type { Attachment } from './contract.ts';
 

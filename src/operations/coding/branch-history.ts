@@ -4,7 +4,7 @@
  *
  * `pushed` is the newest commit of the task's branch on the remote, or null if there is no such branch.
  */
-import type { RunView } from '../../features/run/index.ts';
+import type { RunView } from '../../features/runs/index.ts';
 import type { CodingVerdict } from './contract.ts';
 import { PUSHED_MERGE, UPDATE_MERGE } from './push.ts';
 import type { Remote, Tip } from './remote.ts';

@@ -2,9 +2,9 @@
  * The request and the result of a coding agent: an agent of a fleet that carries out each task in a run. In this file, "verdict"
  * means that result, the state of the task after a call.
  */
-import { work } from '../../core/contracts/index.ts';
+import { work } from '../../features/runs/contracts/index.ts';
 import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
-import type { LandedDecisions, TaskAttributes } from '../../features/run/index.ts';
+import type { LandedDecisions, TaskAttributes } from '../../features/runs/index.ts';
 
 /** A file for a coding agent to read: a text, or an image that is downloaded from `source`. `name` may be any text. */
 export type Attachment = { readonly name: string; readonly text: string } | { readonly name: string; readonly source: string };

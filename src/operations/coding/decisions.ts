@@ -1,12 +1,12 @@
 /** Gives a new run of a coding task the decision records of the task's earlier runs, and of the tasks that it needs. */
-import type { work } from '../../core/contracts/index.ts';
+import type { work } from '../../features/runs/contracts/index.ts';
 import {
   findInBase,
   inheritedResults,
   landedDecisions,
   readLandedDecisions,
-} from '../../features/run/history/earlier-work/decisions.ts';
-import { earlierField, type RunView } from '../../features/run/index.ts';
+} from '../../features/runs/history/earlier-work/decisions.ts';
+import { earlierField, type RunView } from '../../features/runs/index.ts';
 import { direct } from '../../runtime/embedded/index.ts';
 import type { Runs } from '../repo/index.ts';
 import type { CodingRequest } from './contract.ts';

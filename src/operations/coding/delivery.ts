@@ -4,7 +4,7 @@
  */
 import { NonRetryableError } from '../../features/fleet/engine/index.ts';
 import { DISMISSED } from '../../core/structures/plain-names.ts';
-import { landedRounds, selectTasks } from '../../features/run/index.ts';
+import { landedRounds, selectTasks } from '../../features/runs/index.ts';
 import { afterDiscard, type Discard, findDiscard, lastSeen, withBase, withDerivedBases } from './branch-history.ts';
 import { hasOutdatedChecks } from './changed-settings.ts';
 import type { CodingVerdict } from './contract.ts';

@@ -4,7 +4,7 @@
 import { errorMessage } from '../../core/kernel/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import type { NodeUpkeep } from '../../features/fleet/engine/operations/meter.ts';
-import { readCaller, updateCaller } from '../../features/run/caller.ts';
+import { readCaller, updateCaller } from '../../features/runs/caller.ts';
 import { costSoFar, type TaskState } from './task-state.ts';
 import type { Workplace } from './workplace.ts';
 

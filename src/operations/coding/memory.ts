@@ -3,7 +3,7 @@ import { fleetServices } from '../../features/fleet/calls/handler-services.ts';
 import type { Caller } from '../../features/fleet/memory/context-methods.ts';
 import { agentAddress } from '../../features/fleet/names.ts';
 import type { AgentContext } from '../../features/fleet/engine/index.ts';
-import type { AgentMemory } from '../../features/run/index.ts';
+import type { AgentMemory } from '../../features/runs/index.ts';
 
 /** Returns null outside a fleet, where a run uses the memory of its repository. */
 export function fleetMemory(ctx: Pick<AgentContext, 'message' | 'runtime'>, signal: AbortSignal): AgentMemory | null {

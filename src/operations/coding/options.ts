@@ -1,8 +1,8 @@
 /** The options of `codingAgent`, and their validation rules. */
 import { is, type OptionRules } from '../../core/kernel/index.ts';
-import { CANDIDATES_MAX, EVIDENCE_DEPTHS, REQUIRED_LABELS } from '../../core/protocol/runs/evidence-options.ts';
+import { CANDIDATES_MAX, EVIDENCE_DEPTHS, REQUIRED_LABELS } from '../../features/runs/contracts/evidence-options.ts';
 import type { AgentOptions } from '../../features/fleet/engine/index.ts';
-import type { RunRequest } from '../../features/run/index.ts';
+import type { RunRequest } from '../../features/runs/index.ts';
 import { runRequest } from '../repo/arguments.ts';
 import type { CodingRequest } from './contract.ts';
 import type { ProgressListener } from './progress.ts';

@@ -2,11 +2,16 @@
  * Makes a supervised task wait while the provider of its agent fails. When the shared pause is over, one task resumes its run as
  * a probe, and the others sleep on without opening theirs.
  */
-import type { work } from '../../core/contracts/index.ts';
+import type { work } from '../../features/runs/contracts/index.ts';
 import { backoffMs } from '../../core/structures/retry.ts';
-import { presetForAgent } from '../../shared/agents/presets/preset-table.ts';
-import { FIRST_PAUSE_MS, PAUSE_MINUTES_MAX, type ProviderPause, ProviderPauses } from '../../shared/agents/provider-pauses.ts';
-import { ATTEMPTS_MAX, type RunView, usageLimitWait } from '../../features/run/index.ts';
+import { presetForAgent } from '../../features/runs/agents/io/presets/preset-table.ts';
+import {
+  FIRST_PAUSE_MS,
+  PAUSE_MINUTES_MAX,
+  type ProviderPause,
+  ProviderPauses,
+} from '../../features/runs/agents/io/provider-pauses.ts';
+import { ATTEMPTS_MAX, type RunView, usageLimitWait } from '../../features/runs/index.ts';
 import type { Progress } from './progress.ts';
 import type { TaskCall } from './task-call.ts';
 

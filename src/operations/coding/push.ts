@@ -1,7 +1,7 @@
 /** Pushes the work that has landed in a task's run to the task's branch on the remote. */
 import { NonRetryableError } from '../../features/fleet/engine/index.ts';
-import { updateCaller } from '../../features/run/caller.ts';
-import type { RunView } from '../../features/run/index.ts';
+import { updateCaller } from '../../features/runs/caller.ts';
+import type { RunView } from '../../features/runs/index.ts';
 import { Halts } from '../../platform/index.ts';
 import { afterRebase, rebaseOwnCommits } from './rebase.ts';
 import { PushRejectedError, type Remote } from './remote.ts';

@@ -11,7 +11,7 @@ import {
   type MergeOptions,
   type RunView,
   usageLimitWait,
-} from '../../features/run/index.ts';
+} from '../../features/runs/index.ts';
 import { attachmentsDirectory } from './attachments.ts';
 import { withBase } from './branch-history.ts';
 import { findInherited } from './decisions.ts';

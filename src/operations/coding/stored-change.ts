@@ -1,7 +1,7 @@
 /** A task's latest change as the fleet stores it, so that a person can review it on a machine that does not have the run. */
-import type { work } from '../../core/contracts/index.ts';
+import type { work } from '../../features/runs/contracts/index.ts';
 import { spellOut } from '../../core/structures/index.ts';
-import { type ChangedFile, changeParts, type FilePatch, readTaskChange, type RunView } from '../../features/run/index.ts';
+import { type ChangedFile, changeParts, type FilePatch, readTaskChange, type RunView } from '../../features/runs/index.ts';
 import type { CodingVerdict } from './contract.ts';
 
 const CHARS_MAX = 1_000_000;

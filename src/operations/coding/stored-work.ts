@@ -2,8 +2,8 @@
  * A fleet's coding task can outlast a run: each round of feedback may land another change, possibly in a new run. This file keeps
  * the landed work in the task's state, so that a new run can judge and describe the task as a whole.
  */
-import type { work } from '../../core/contracts/index.ts';
-import { landedRounds, type Round, type RunView, withoutTests, workSoFar } from '../../features/run/index.ts';
+import type { work } from '../../features/runs/contracts/index.ts';
+import { landedRounds, type Round, type RunView, withoutTests, workSoFar } from '../../features/runs/index.ts';
 import { fileBlobs } from '../../runtime/embedded/blobs.ts';
 import type { Places } from '../../runtime/embedded/index.ts';
 

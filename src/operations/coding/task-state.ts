@@ -6,10 +6,10 @@
  * A cost is "counted" once it has been charged to the fleet's budget. The state is committed together with each charge, so a cost
  * is counted once however often a step repeats. Costs are in millionths of a USD.
  */
-import type { work } from '../../core/contracts/index.ts';
+import type { work } from '../../features/runs/contracts/index.ts';
 import { estimateFlag } from '../../core/kernel/cost-estimate.ts';
 import type { Spend, SpendDetails } from '../../features/fleet/engine/index.ts';
-import { agentModels, type LandedDecisions, type RunView, spentBy, withRunningLanes } from '../../features/run/index.ts';
+import { agentModels, type LandedDecisions, type RunView, spentBy, withRunningLanes } from '../../features/runs/index.ts';
 import { type CodingRequest, type CodingVerdict, TEXT_CHARS_MAX } from './contract.ts';
 import type { RunSettings } from './options.ts';
 import type { Tip } from './remote.ts';

@@ -10,12 +10,12 @@
  * step to resume a run that has stopped with work left, instead of taking its outcome as the verdict. The *supervisor* is an
  * optional caller that follows tickets, such as `skein watch`. Costs are in millionths of a dollar, unless named `usd`.
  */
-import { work } from '../../core/contracts/index.ts';
+import { work } from '../../features/runs/contracts/index.ts';
 import { NonRetryableError, withoutStaffText } from '../../features/fleet/engine/index.ts';
-import { notionalPriceNotes } from '../../features/run/plan/notional-prices.ts';
-import { noteCall, updateCaller } from '../../features/run/caller.ts';
-import { Notifier } from '../../features/run/delivery/notifications.ts';
-import { type LiveRun, type RunView, usageLimitWait } from '../../features/run/index.ts';
+import { notionalPriceNotes } from '../../features/runs/plan/notional-prices.ts';
+import { noteCall, updateCaller } from '../../features/runs/caller.ts';
+import { Notifier } from '../../features/runs/delivery/notifications.ts';
+import { type LiveRun, type RunView, usageLimitWait } from '../../features/runs/index.ts';
 import { callHost } from '../../runtime/embedded/index.ts';
 import { retireOutdatedRun } from './changed-settings.ts';
 import type { CodingVerdict } from './contract.ts';

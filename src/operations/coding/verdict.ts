@@ -2,14 +2,14 @@
  * Interprets the records of the run that carries out a coding agent's task. It tells whether the run has ended, builds the result
  * for the caller (its "verdict"), and describes the attempts as ledger notes. Costs are in millionths of a USD.
  */
-import type { work } from '../../core/contracts/index.ts';
-import { completionText } from '../../core/protocol/runs/completion.ts';
+import type { work } from '../../features/runs/contracts/index.ts';
+import { completionText } from '../../features/runs/contracts/completion.ts';
 import { withoutStaffText } from '../../features/fleet/engine/index.ts';
-import { pullRequestText, type RunView } from '../../features/run/index.ts';
+import { pullRequestText, type RunView } from '../../features/runs/index.ts';
 import type { CodingVerdict } from './contract.ts';
 import { roundsOfEarlierRuns } from './stored-work.ts';
 import { newState, type TaskState, totalCost } from './task-state.ts';
-import { costLimit } from '../../features/run/plan/cost-limits.ts';
+import { costLimit } from '../../features/runs/plan/cost-limits.ts';
 
 /** The task states in which the run has nothing more to do by itself. */
 const SETTLED: ReadonlySet<work.TaskState> = new Set(['landed', 'held', 'needs-input', 'open', 'blocked', 'failed']);

@@ -5,10 +5,10 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { type AgentRuntime, NonRetryableError } from '../../features/fleet/engine/index.ts';
-import { readCaller, type RunCaller } from '../../features/run/caller.ts';
-import { type Overrides, buildRunRequest, resolveSettings, skeinFile } from '../../features/run/config/index.ts';
-import { storeVersion } from '../../features/run/history/reputation/archive.ts';
-import { readPullRequestTemplate } from '../../features/run/index.ts';
+import { readCaller, type RunCaller } from '../../features/runs/caller.ts';
+import { type Overrides, buildRunRequest, resolveSettings, skeinFile } from '../../features/runs/config/index.ts';
+import { storeVersion } from '../../features/runs/history/reputation/archive.ts';
+import { readPullRequestTemplate } from '../../features/runs/index.ts';
 import type { Outcome, Problem } from '../../platform/index.ts';
 import { type Places, repositoryPlaces } from '../../runtime/embedded/index.ts';
 import { openRuns, type Runs, siteOf } from '../repo/index.ts';

@@ -4,13 +4,13 @@
  */
 import type { JournaledIncarnation, JournalInput, LedgerEntry } from '../../core/ports/index.ts';
 import { decodeLedgerHeader, type LedgerHeader } from '../../core/protocol/index.ts';
-import { work } from '../../core/contracts/index.ts';
+import { work } from '../../features/runs/contracts/index.ts';
 import { type Places, readWithEntries, verifyLedger } from '../../runtime/embedded/index.ts';
 import { refuse } from '../../platform/problem.ts';
-import { decisionLines } from '../../features/run/agents/context/run-context.ts';
-import { readCaller } from '../../features/run/caller.ts';
-import { ledgerDiscrepancies } from '../../features/run/history/verify-records.ts';
-import { viewFromRecords } from '../../features/run/projection.ts';
+import { decisionLines } from '../../features/runs/agents/context/run-context.ts';
+import { readCaller } from '../../features/runs/caller.ts';
+import { ledgerDiscrepancies } from '../../features/runs/history/verify-records.ts';
+import { viewFromRecords } from '../../features/runs/projection.ts';
 import {
   parseEntryBody,
   journalGaps,
@@ -18,7 +18,7 @@ import {
   outcomeId,
   refuseIncompleteJournal,
   refuseLedgerMismatch,
-} from '../../features/run/history/run-logs.ts';
+} from '../../features/runs/history/run-logs.ts';
 import { formatEntry } from './entry-text.ts';
 import { LINES_MAX } from './explain-message.ts';
 import { inputLine } from './input-text.ts';

@@ -10,24 +10,24 @@ import { cp, stat } from 'node:fs/promises';
 import { canonicalJson, type Json } from '../../core/kernel/index.ts';
 import type { JournaledIncarnation, LedgerEntry, StoredWrite } from '../../core/ports/index.ts';
 import { decodeLedgerHeader } from '../../core/protocol/index.ts';
-import { work } from '../../core/contracts/index.ts';
+import { work } from '../../features/runs/contracts/index.ts';
 import { type Places, verifyLedger } from '../../runtime/embedded/index.ts';
-import { asUser } from '../../features/run/delivery/as-user.ts';
+import { asUser } from '../../features/runs/delivery/as-user.ts';
 import { commitOnce } from '../../platform/commit-once.ts';
 import { refuse } from '../../platform/problem.ts';
-import { viewFromRecords } from '../../features/run/projection.ts';
-import { hasRecordsHash, summarizeForFork, ledgerDiscrepancies } from '../../features/run/history/verify-records.ts';
-import { rebuildFromLedger } from '../../migrations/features/run/history/rebuilt-run.ts';
+import { viewFromRecords } from '../../features/runs/projection.ts';
+import { hasRecordsHash, summarizeForFork, ledgerDiscrepancies } from '../../features/runs/history/verify-records.ts';
+import { rebuildFromLedger } from '../../migrations/features/runs/history/rebuilt-run.ts';
 import {
   journalGaps,
   isOfEarlierVersion,
   readRunLogs,
   refuseIncompleteJournal,
   refuseLedgerMismatch,
-} from '../../features/run/history/run-logs.ts';
-import { replayRunSession } from '../../features/run/history/replay.ts';
+} from '../../features/runs/history/run-logs.ts';
+import { replayRunSession } from '../../features/runs/history/replay.ts';
 import type { Outcome } from '../../platform/types.ts';
-import { runHostIdentity } from '../../features/run/work-host.ts';
+import { runHostIdentity } from '../../features/runs/work-host.ts';
 
 /** The result of `findReplayMismatch` if the replay diverges in a session with another `RULES_VERSION`. */
 const OTHER_RULES = Symbol('replay cannot confirm what was recorded under other rules');
@@ -148,7 +148,7 @@ export async function writeFork(
   const sourceBlobs = await stat(places.blobs(from)).catch(() => null);
   if (sourceBlobs !== null) await cp(places.blobs(from), places.blobs(run), { recursive: true });
   await copyChangeRefs(repository, from, run);
-  const { noteFork } = await import('../../features/run/history/spending.ts');
+  const { noteFork } = await import('../../features/runs/history/spending.ts');
   await noteFork(places, from, viewFromRecords(records)!);
   const renameRun = runRenamer(places, repository, from, run);
   const writes = records.map((record) => {

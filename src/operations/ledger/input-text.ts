@@ -1,5 +1,5 @@
 /** Formats a journaled input as one line of text for `skein explain`. */
-import type { work } from '../../core/contracts/index.ts';
+import type { work } from '../../features/runs/contracts/index.ts';
 import type { ExplanationLine } from '../../platform/types.ts';
 import type { JournalInput } from '../../core/ports/index.ts';
 import { formatFlowOutcome } from './flow-text.ts';

@@ -12,7 +12,7 @@ import type { LedgerEntry } from '../../core/ports/index.ts';
 import { decodeLedgerHeader } from '../../core/protocol/ledger.ts';
 import { fromHistory } from '../../runtime/embedded/store/history/history.ts';
 import { idempotencyKeyForName } from '../../features/fleet/engine/client/client.ts';
-import { parseEntryBody, hashOfOutcome, outcomeId } from '../../features/run/history/run-logs.ts';
+import { parseEntryBody, hashOfOutcome, outcomeId } from '../../features/runs/history/run-logs.ts';
 import { formatEntry } from './entry-text.ts';
 import { formatHandlerRequest } from './flow-text.ts';
 import { inputLine } from './input-text.ts';

@@ -1,8 +1,8 @@
 /** Results of verifying and forking ledgers. */
-import type { work } from '../../core/contracts/index.ts';
+import type { work } from '../../features/runs/contracts/index.ts';
 import type { SubjectTrace } from '../../platform/types.ts';
 import type { MemoryVerdict } from '../../features/memory/index.ts';
-import type { LedgerReport } from '../../features/run/types.ts';
+import type { LedgerReport } from '../../features/runs/types.ts';
 
 /**
  * The result of verifying all ledgers of a state directory against their witness, a second key that countersigns checkpoints.

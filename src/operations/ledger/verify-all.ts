@@ -24,8 +24,8 @@ import { hostAddress } from '../../platform/host-address.ts';
 import { findMeshStores } from '../../migrations/operations/ledger/mesh-stores.ts';
 import { POLICY_LEDGER, policyStore } from '../../platform/policy/ledger.ts';
 import { refuse } from '../../platform/problem.ts';
-import { verifyRun } from '../../features/run/history/verify-records.ts';
-import type { LedgerReport } from '../../features/run/types.ts';
+import { verifyRun } from '../../features/runs/history/verify-records.ts';
+import type { LedgerReport } from '../../features/runs/types.ts';
 import type { FleetLedgers } from './types.ts';
 import type { Outcome } from '../../platform/types.ts';
 

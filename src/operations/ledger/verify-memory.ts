@@ -5,7 +5,7 @@
 import { StoreError } from '../../core/ports/store.ts';
 import { listMemories } from '../../features/memory/list-memories.ts';
 import { verifyStoredMemory } from '../../features/memory/storage/verify.ts';
-import type { LedgerReport } from '../../features/run/types.ts';
+import type { LedgerReport } from '../../features/runs/types.ts';
 import type { FleetLedgers, NamedMemoryVerdict } from './types.ts';
 
 type StoredMemory = ReturnType<typeof listMemories>[number];

@@ -129,7 +129,7 @@ export async function learnFromRuns(home: string): Promise<void> {
   if (basename(home) !== '.skein' || !existsSync(join(home, 'runs'))) return;
   // Beside a fleet, only a run creates the default memory, because that one then takes the writes that were meant for the fleet.
   if (!hasMemory(home) && (await findFleets(home)).fleets.length > 0) return;
-  const { learnLeftovers, rememberRuns } = await import('../../features/run/index.ts');
+  const { learnLeftovers, rememberRuns } = await import('../../features/runs/index.ts');
   await learnLeftovers(dirname(home));
   const stored = listMemories(home).find(({ host }) => host === null) ?? null;
   if (await isServed({ options: { home }, stored })) return;

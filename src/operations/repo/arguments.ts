@@ -5,7 +5,7 @@
  * Each constant below is an `OptionRule` or a table of them. A rule takes a value and its name, and returns an error if the value
  * is invalid, so `a ?? b` yields the first error. `is` has the functions that build rules.
  */
-import type { work } from '../../core/contracts/index.ts';
+import type { work } from '../../features/runs/contracts/index.ts';
 import { checkArgument, is, type OptionRule } from '../../core/kernel/options.ts';
 import { removedOptionProblem } from '../../platform/removed-options.ts';
 import type { Runs } from './types.ts';
@@ -16,7 +16,7 @@ import type {
   ResumeOptions,
   RunRequest,
   StartOptions,
-} from '../../features/run/types.ts';
+} from '../../features/runs/types.ts';
 
 type Method = { [K in keyof Runs]: Runs[K] extends (...args: never[]) => unknown ? K : never }[keyof Runs];
 

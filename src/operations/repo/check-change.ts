@@ -4,14 +4,14 @@ import { join } from 'node:path';
 import { decodeText, EncodingError, SAVE_AS_UTF8 } from '../../core/kernel/decode-text.ts';
 import { NO_TIME_LIMIT_MS } from '../../core/kernel/duration.ts';
 import { errorMessage } from '../../core/kernel/errors.ts';
-import { checkChange } from '../../features/run/change-check/check-change.ts';
-import { resolveChange } from '../../features/run/change-check/resolve-change.ts';
-import type { CheckJob, CheckOptions, CheckReport } from '../../features/run/change-check/types.ts';
-import { readUserReproduction } from '../../features/run/change-check/user-reproduction.ts';
-import { buildRunRequest, type Overrides, resolveSettings, type SkeinFile } from '../../features/run/config/index.ts';
-import { parseSkeinText, skeinFile } from '../../features/run/config/read.ts';
-import { catchProblem } from '../../features/run/delivery/reply-to-task.ts';
-import type { RunRequest } from '../../features/run/types.ts';
+import { checkChange } from '../../features/runs/change-check/check-change.ts';
+import { resolveChange } from '../../features/runs/change-check/resolve-change.ts';
+import type { CheckJob, CheckOptions, CheckReport } from '../../features/runs/change-check/types.ts';
+import { readUserReproduction } from '../../features/runs/change-check/user-reproduction.ts';
+import { buildRunRequest, type Overrides, resolveSettings, type SkeinFile } from '../../features/runs/config/index.ts';
+import { parseSkeinText, skeinFile } from '../../features/runs/config/read.ts';
+import { catchProblem } from '../../features/runs/delivery/reply-to-task.ts';
+import type { RunRequest } from '../../features/runs/types.ts';
 import {
   checkPartialClone,
   locateRepository,
@@ -19,8 +19,8 @@ import {
   readTree,
   repositoryAt,
   resolveCommit,
-} from '../../shared/workspace/index.ts';
-import { unwritableCacheProblem } from '../../features/run/plan/disk-space.ts';
+} from '../../features/runs/workspace/io/index.ts';
+import { unwritableCacheProblem } from '../../features/runs/plan/disk-space.ts';
 import { ProblemError, refuse, unwrap } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import type { Site } from './run-records.ts';
@@ -77,7 +77,7 @@ async function checkIn(site: Site, top: string, options: CheckOptions): Promise<
   const isEnabled = file.sandbox?.enabled !== false || !own.ok || own.value.sandbox?.enabled !== false;
   const request = { ...toRunRequest(top, options, file), sandbox: options.sandbox ?? site.sandbox ?? isEnabled };
   const prepare: CheckJob['prepare'] = async () => {
-    const { prepare: prepareRun } = await import('../../features/run/plan/prepare.ts');
+    const { prepare: prepareRun } = await import('../../features/runs/plan/prepare.ts');
     const { tree: headTree } = await readCommit(io, head, { cwd: top, asUser: true });
     const prepared = unwrap(await prepareRun(io, { top, head, headTree, branch: null, notes }, request));
     const { refusal } = prepared;

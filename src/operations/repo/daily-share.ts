@@ -1,15 +1,15 @@
 /** Decides which daily budget applies to a session of a run, reserves its share, and records what the session spends. */
-import { runCostLimit } from '../../features/run/plan/cost-limits.ts';
-import type { work } from '../../core/contracts/index.ts';
+import { runCostLimit } from '../../features/runs/plan/cost-limits.ts';
+import type { work } from '../../features/runs/contracts/index.ts';
 import {
   isFree,
   type DailyBudgetStore,
   recordRunSpending,
   reserveDailyBudget,
   spentBy,
-} from '../../features/run/plan/daily-budget.ts';
-import { notionalPriceNotes } from '../../features/run/plan/notional-prices.ts';
-import type { DailyBudgetOptions, LiveRun, RunView } from '../../features/run/types.ts';
+} from '../../features/runs/plan/daily-budget.ts';
+import { notionalPriceNotes } from '../../features/runs/plan/notional-prices.ts';
+import type { DailyBudgetOptions, LiveRun, RunView } from '../../features/runs/types.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { allRunAgents, runsWithStore, type Site, storedRun } from './run-records.ts';
 

@@ -1,7 +1,7 @@
 /** The findings of `skein doctor` about the self-hosted servers of the model agents in skein.yaml. */
-import type { AgentChoice } from '../../features/run/types.ts';
-import { chooseModel, DEFAULT_MODEL_OPTIONS, OPENAI_COMPATIBLE } from '../../shared/agents/model/model-config.ts';
-import { reportServer, withServerFacts } from '../../shared/agents/model/server-report.ts';
+import type { AgentChoice } from '../../features/runs/types.ts';
+import { chooseModel, DEFAULT_MODEL_OPTIONS, OPENAI_COMPATIBLE } from '../../features/runs/agents/io/model/model-config.ts';
+import { reportServer, withServerFacts } from '../../features/runs/agents/io/model/server-report.ts';
 import type { Finding } from './doctor.ts';
 
 /** A problem is only a warning, because runs with other agents can still start. */

@@ -2,11 +2,11 @@
 import { randomBytes } from 'node:crypto';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
-import { draftTaskFile } from '../../features/run/tasks/drafting/draft-task-file.ts';
-import { checkOutput, readSpec } from '../../features/run/tasks/drafting/files.ts';
-import type { DraftOptions, PlanDraft } from '../../features/run/tasks/drafting/types.ts';
-import { haltScopes } from '../../features/run/halt-scopes.ts';
-import type { Prepared, RunRequest } from '../../features/run/types.ts';
+import { draftTaskFile } from '../../features/runs/tasks/drafting/draft-task-file.ts';
+import { checkOutput, readSpec } from '../../features/runs/tasks/drafting/files.ts';
+import type { DraftOptions, PlanDraft } from '../../features/runs/tasks/drafting/types.ts';
+import { haltScopes } from '../../features/runs/halt-scopes.ts';
+import type { Prepared, RunRequest } from '../../features/runs/types.ts';
 import type { Site } from './run-records.ts';
 import { withFileSettings } from './file-settings.ts';
 import { prepareRun, startProblem } from './run-start.ts';

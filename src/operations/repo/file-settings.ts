@@ -1,8 +1,8 @@
 /** Applies the limits and the sandbox setting of `skein.yaml` where a program that uses `openRuns` has set none of its own. */
-import type { Overrides } from '../../features/run/config/overrides.ts';
-import { skeinFile } from '../../features/run/config/read.ts';
-import type { ResumeLimits, RunRequest } from '../../features/run/types.ts';
-import { mergeAllowances, NO_ALLOWANCES } from '../../platform/default-limits.ts';
+import type { Overrides } from '../../features/runs/config/overrides.ts';
+import { skeinFile } from '../../features/runs/config/read.ts';
+import type { ResumeLimits, RunRequest } from '../../features/runs/types.ts';
+import { mergeAllowances, NO_ALLOWANCES } from '../../features/runs/plan/default-limits.ts';
 import type { Outcome } from '../../platform/types.ts';
 import type { Site } from './run-records.ts';
 
@@ -13,7 +13,7 @@ export async function withFileSettings(site: Site, request: RunRequest): Promise
   if (request.hasFileSettings === true) return { ok: true, value: request };
   const file = await skeinFile(site.repository);
   if (!file.ok) return file;
-  const { resolveSettings } = await import('../../features/run/config/request.ts');
+  const { resolveSettings } = await import('../../features/runs/config/request.ts');
   const settings = resolveSettings(NO_FLAGS, {}, file.value);
   if (!settings.ok) return settings;
 

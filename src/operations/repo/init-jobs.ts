@@ -1,11 +1,11 @@
 /** What `skein init` does with the jobs that it has written: it tries them, and has an agent repair one. */
-import { configuredJobs } from '../../features/run/config/services.ts';
-import { type Repair, readRepair, REPAIR_FILE, repairFiles, repairText } from '../../features/run/config/job-repair.ts';
-import { type JobTrial, type TrialOptions, tryJobs } from '../../features/run/plan/job-trial.ts';
-import { type Assignment, type Drafted, draftWithAgent } from '../../features/run/tasks/drafting/draft-with-agent.ts';
-import type { DraftOptions } from '../../features/run/tasks/drafting/types.ts';
-import type { PlannedJob } from '../../features/run/index.ts';
-import type { Prepared, RunRequest } from '../../features/run/types.ts';
+import { configuredJobs } from '../../features/runs/config/services.ts';
+import { type Repair, readRepair, REPAIR_FILE, repairFiles, repairText } from '../../features/runs/config/job-repair.ts';
+import { type JobTrial, type TrialOptions, tryJobs } from '../../features/runs/plan/job-trial.ts';
+import { type Assignment, type Drafted, draftWithAgent } from '../../features/runs/tasks/drafting/draft-with-agent.ts';
+import type { DraftOptions } from '../../features/runs/tasks/drafting/types.ts';
+import type { PlannedJob } from '../../features/runs/index.ts';
+import type { Prepared, RunRequest } from '../../features/runs/types.ts';
 import { NO_TIME_LIMIT_MS } from '../../core/kernel/duration.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { admitDraft, prepareDraft } from './draft-plan.ts';

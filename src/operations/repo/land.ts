@@ -6,7 +6,7 @@
  * null.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { work } from '../../core/contracts/index.ts';
+import type { work } from '../../features/runs/contracts/index.ts';
 import { errorMessage } from '../../core/kernel/index.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { nextStep } from '../../platform/next-step.ts';
@@ -20,9 +20,9 @@ import type {
   PullRequest,
   ResolveOptions,
   TaskPullRequest,
-} from '../../features/run/types.ts';
-import type { Resolver } from '../../features/run/delivery/conflicts/request-resolution.ts';
-import type { LandSite } from '../../features/run/delivery/land-site.ts';
+} from '../../features/runs/types.ts';
+import type { Resolver } from '../../features/runs/delivery/conflicts/request-resolution.ts';
+import type { LandSite } from '../../features/runs/delivery/land-site.ts';
 import { type Site, storedRun } from './run-records.ts';
 
 // A ledger write is retried, because a host that is starting or closing owns the run's store but does not accept commands.
@@ -48,7 +48,7 @@ export async function land(
 ): Promise<Outcome<LandReport>> {
   const stored = await storedRun(site, run);
   if (!stored.ok) return stored;
-  const { landRun } = await import('../../features/run/delivery/land-run.ts');
+  const { landRun } = await import('../../features/runs/delivery/land-run.ts');
   const { specForLanding } = await import('./stored-sandbox.ts');
   const { run: record } = stored.value.view;
   const view = { ...stored.value.view, run: { ...record, spec: await specForLanding(site, record.spec) } };
@@ -83,7 +83,7 @@ function landSite(site: Site): Site & LandSite {
 }
 
 async function parseChecks(text: string): Promise<Pick<RunRequest, 'checks' | 'jobs'>> {
-  const { configuredChecks, configuredJobs, parseSkeinText } = await import('../../features/run/config/index.ts');
+  const { configuredChecks, configuredJobs, parseSkeinText } = await import('../../features/runs/config/index.ts');
   const file = unwrap(await parseSkeinText(text));
   return { checks: configuredChecks([], file), ...(file.jobs && { jobs: configuredJobs(file.jobs) }) };
 }
@@ -93,8 +93,8 @@ export async function dismiss(site: Site, run: string, id: string, by = ''): Pro
   const stored = await storedRun(site, run);
   if (!stored.ok) return stored;
   const { view, reading } = stored.value;
-  const { catchProblem, findTask } = await import('../../features/run/delivery/reply-to-task.ts');
-  const { originalId, progressMark } = await import('../../features/run/delivery/dismissals.ts');
+  const { catchProblem, findTask } = await import('../../features/runs/delivery/reply-to-task.ts');
+  const { originalId, progressMark } = await import('../../features/runs/delivery/dismissals.ts');
   return catchProblem(async () => {
     const task = findTask(view, id);
     if (reading.owner !== null && !SETTLED.has(task.state)) {
@@ -140,7 +140,7 @@ export async function recordSent(site: Site, run: string, all: readonly work.Out
  * failure.
  */
 async function recordInLedger(site: Site, by: string, buildEntry: (person: string) => Entry): Promise<string | null> {
-  const { resolvePersonName, sendSigned } = await import('../../features/run/delivery/signed-commands.ts');
+  const { resolvePersonName, sendSigned } = await import('../../features/runs/delivery/signed-commands.ts');
   const entry = buildEntry(await resolvePersonName(site.repository, by));
   const data = entry.kind === 'delivery' ? entry.delivery : entry.kind === 'dismissal' ? entry.dismissal : entry.outward;
   for (let tries = 0; tries < RECORD_TRIES; tries++) {
@@ -168,7 +168,7 @@ export async function publish(
 ): Promise<Outcome<PullRequest>> {
   const stored = await storedRun(site, run);
   if (!stored.ok) return stored;
-  const { publishRun } = await import('../../features/run/delivery/publish-run.ts');
+  const { publishRun } = await import('../../features/runs/delivery/publish-run.ts');
   const { view } = stored.value;
   return withRecordedActions(
     site,
@@ -186,7 +186,7 @@ export async function publishTasks(
 ): Promise<Outcome<readonly TaskPullRequest[]>> {
   const stored = await storedRun(site, run);
   if (!stored.ok) return stored;
-  const publishing = await import('../../features/run/delivery/publish-tasks.ts');
+  const publishing = await import('../../features/runs/delivery/publish-tasks.ts');
   return withRecordedActions(
     site,
     run,

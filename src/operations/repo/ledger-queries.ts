@@ -6,7 +6,7 @@ import { stat } from 'node:fs/promises';
 import type { host } from '../../core/contracts/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
 import type { VerifyOptions } from '../../runtime/embedded/index.ts';
-import { allocateRun, ensureBranch } from '../../shared/workspace/repository/open.ts';
+import { allocateRun, ensureBranch } from '../../features/runs/workspace/io/repository/open.ts';
 import { verifyLedger } from '../../runtime/embedded/store/ledger/ledger-check.ts';
 import { issueProof } from '../../runtime/embedded/store/ledger/proof.ts';
 import { withKeptCheckpoint } from '../../runtime/embedded/store/ledger/saved-checkpoints.ts';
@@ -14,11 +14,11 @@ import { readDeadLetterRecords, retryOrDropLetter } from '../../platform/dead-le
 import { meshStorePath } from '../../migrations/operations/ledger/mesh-stores.ts';
 import { POLICY_LEDGER, policyStore } from '../../platform/policy/ledger.ts';
 import { refuse } from '../../platform/problem.ts';
-import { viewFromRecords } from '../../features/run/projection.ts';
-import { verifyRun } from '../../features/run/history/verify-records.ts';
+import { viewFromRecords } from '../../features/runs/projection.ts';
+import { verifyRun } from '../../features/runs/history/verify-records.ts';
 import type { DeadLetterDone, Outcome } from '../../platform/types.ts';
 import type { Explanation } from '../ledger/types.ts';
-import type { LedgerReport, ReplayReport } from '../../features/run/types.ts';
+import type { LedgerReport, ReplayReport } from '../../features/runs/types.ts';
 import type { EntryProofReport, FleetLedgers, ForkReport } from '../ledger/types.ts';
 import { keepLocalCheckpoints, keepReported } from '../ledger/saved-checkpoints.ts';
 import { hostStore, findLedgerStores, verifyAllLedgers } from '../ledger/verify-all.ts';
@@ -79,7 +79,7 @@ export function prove(site: Site, run: string, entry: number): Promise<Outcome<E
 
 export function replay(site: Site, run: string): Promise<Outcome<ReplayReport>> {
   return withLedger(site, run, async () =>
-    (await import('../../features/run/history/replay.ts')).replayRun(site.places, site.repository, run),
+    (await import('../../features/runs/history/replay.ts')).replayRun(site.places, site.repository, run),
   );
 }
 

@@ -5,10 +5,10 @@ import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { checkArgument, checkOptions, is } from '../../core/kernel/options.ts';
 import { withCheckedArguments } from './arguments.ts';
-import type { GitIo } from '../../shared/workspace/index.ts';
+import type { GitIo } from '../../features/runs/workspace/io/index.ts';
 import { direct } from '../../runtime/embedded/exec.ts';
 import { repositoryPlaces } from '../../runtime/embedded/places.ts';
-import type { AgentMemory } from '../../features/run/types.ts';
+import type { AgentMemory } from '../../features/runs/types.ts';
 import { Halts } from '../../platform/halt/halts.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
@@ -66,7 +66,7 @@ export async function openRuns(
 
 async function openRepository(cwd: string, sandbox: boolean | undefined): Promise<Outcome<Runs>> {
   const io: GitIo = { exec: direct };
-  const { locateRepository } = await import('../../shared/workspace/repository/open.ts');
+  const { locateRepository } = await import('../../features/runs/workspace/io/repository/open.ts');
   const found = await locateRepository(io, cwd);
   if (!found.ok) return refuse({ kind: 'missing', what: found.message, next: found.todo });
   const { top } = found;
@@ -123,10 +123,10 @@ function createRuns(site: Site): Runs {
   const { repository, places, halts } = site;
   // Loaded on demand, because `status` and `halt` must start quickly.
   const loadRunStart = () => import('./run-start.ts');
-  const loadTaskEditing = () => import('../../features/run/delivery/edit-tasks.ts');
+  const loadTaskEditing = () => import('../../features/runs/delivery/edit-tasks.ts');
   const loadLedgers = () => import('./ledger-queries.ts');
   const loadRetention = () => import('./retention.ts');
-  const loadReputation = () => import('../../features/run/history/reputation/reputation.ts');
+  const loadReputation = () => import('../../features/runs/history/reputation/reputation.ts');
   const runs = withCheckedArguments({
     repository,
     home: places.home,
@@ -141,7 +141,7 @@ function createRuns(site: Site): Runs {
     reply: async (run, task, text, options = {}) => (await loadRunStart()).reply(site, run, task, text, options),
     merge: async (run, commit, options = {}) => (await loadRunStart()).merge(site, run, commit, options),
     open: async (run, task) =>
-      (await import('../../features/run/delivery/reply-to-task.ts')).openTask({ ...site, ...runAccess(site, run) }, task),
+      (await import('../../features/runs/delivery/reply-to-task.ts')).openTask({ ...site, ...runAccess(site, run) }, task),
     addTasks: async (run, file, options = {}) => (await loadTaskEditing()).addTasks(runAccess(site, run), run, file, options),
     addTask: async (run, task, options = {}) => (await loadTaskEditing()).addTask(runAccess(site, run), run, task, options),
     cancelTask: async (run, task, options = {}) => (await loadTaskEditing()).cancelTask(runAccess(site, run), run, task, options),

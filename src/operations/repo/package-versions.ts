@@ -1,6 +1,6 @@
 /** Skein's optional peer dependencies. It installs beside any version of them, so their versions are checked here instead. */
 import { readFileSync } from 'node:fs';
-import { installedVersion } from '../../shared/agents/model/model-config.ts';
+import { installedVersion } from '../../features/runs/agents/io/model/model-config.ts';
 import { compareRelease } from '../../platform/release.ts';
 
 /** This one is too large to be a development dependency, which the others are. */

@@ -3,10 +3,10 @@
  * change. The run's ledger records each start.
  */
 import { errorMessage } from '../../core/kernel/errors.ts';
-import { skeinFile } from '../../features/run/config/read.ts';
-import { storeVersion } from '../../features/run/history/reputation/archive.ts';
-import { type Preview, type PreviewEnding, type PreviewLog, startPreview } from '../../features/run/preview/preview.ts';
-import { previewedChange } from '../../features/run/preview/previewed-change.ts';
+import { skeinFile } from '../../features/runs/config/read.ts';
+import { storeVersion } from '../../features/runs/history/reputation/archive.ts';
+import { type Preview, type PreviewEnding, type PreviewLog, startPreview } from '../../features/runs/preview/preview.ts';
+import { previewedChange } from '../../features/runs/preview/previewed-change.ts';
 import { ProblemError, unwrap } from '../../platform/problem.ts';
 import { checkRecordable, recordSent } from './land.ts';
 import { runAccess, type Site } from './run-records.ts';

@@ -5,25 +5,25 @@
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { removeTree } from '../../shared/workspace/repository/remove-tree.ts';
+import { removeTree } from '../../features/runs/workspace/io/repository/remove-tree.ts';
 import { proposalsDirectory } from '../../features/memory/location.ts';
 import { ActivityError } from '../../runtime/embedded/activity.ts';
 import { callHost } from '../../runtime/embedded/control/host-file.ts';
 import { PolicyFiles } from '../../runtime/embedded/policy/files.ts';
-import { emptyRunClaimTime, writeTombstone } from '../../shared/workspace/repository/run-claims.ts';
-import { unlandedCommits } from '../../shared/workspace/repository/landed.ts';
-import { hideRunBranch, removeRun } from '../../shared/workspace/repository/remove-run.ts';
-import { transcriptDirectory } from '../../shared/agents/transcript/events.ts';
-import { readCaller, type RunCaller, updateCaller } from '../../features/run/caller.ts';
-import { rememberSpent } from '../../features/run/plan/daily-budget.ts';
-import { keepDecisions } from '../../features/run/history/earlier-work/decisions.ts';
-import { keepHistory } from '../../features/run/history/reputation/reputation.ts';
-import { keepLessons } from '../../features/run/history/skills/lessons.ts';
-import { dismissedTasks } from '../../features/run/delivery/dismissals.ts';
-import { editedCheckouts, removeCheckouts } from '../../features/run/delivery/task-checkout.ts';
+import { emptyRunClaimTime, writeTombstone } from '../../features/runs/workspace/io/repository/run-claims.ts';
+import { unlandedCommits } from '../../features/runs/workspace/io/repository/landed.ts';
+import { hideRunBranch, removeRun } from '../../features/runs/workspace/io/repository/remove-run.ts';
+import { transcriptDirectory } from '../../features/runs/agents/io/transcript/events.ts';
+import { readCaller, type RunCaller, updateCaller } from '../../features/runs/caller.ts';
+import { rememberSpent } from '../../features/runs/plan/daily-budget.ts';
+import { keepDecisions } from '../../features/runs/history/earlier-work/decisions.ts';
+import { keepHistory } from '../../features/runs/history/reputation/reputation.ts';
+import { keepLessons } from '../../features/runs/history/skills/lessons.ts';
+import { dismissedTasks } from '../../features/runs/delivery/dismissals.ts';
+import { editedCheckouts, removeCheckouts } from '../../features/runs/delivery/task-checkout.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
-import type { RunRow } from '../../features/run/types.ts';
+import type { RunRow } from '../../features/runs/types.ts';
 import { forgetLedger } from '../../platform/witness.ts';
 import { pictureCacheDirectory } from '../../runtime/embedded/places.ts';
 import {
@@ -64,7 +64,7 @@ export async function dropRun(
   try {
     if (stored.ok) {
       const { view } = stored.value;
-      const { keepSpending } = await import('../../features/run/history/spending.ts');
+      const { keepSpending } = await import('../../features/runs/history/spending.ts');
       await Promise.all([
         keepSpending(site.places, view),
         keepHistory(site.places, view),

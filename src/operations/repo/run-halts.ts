@@ -9,7 +9,7 @@ import { awaitCheck, findRunningChecks } from '../../platform/halt/running-check
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import type { HaltAnswer, HaltReport, HaltRequest } from '../../platform/halt/types.ts';
-import { haltScopes } from '../../features/run/halt-scopes.ts';
+import { haltScopes } from '../../features/runs/halt-scopes.ts';
 import { type Site, storedRun, isKnownRun, allRunAgents } from './run-records.ts';
 
 /** Orders the halt. In its report, `unknown` lists the existing scopes if the halted scope matched none in any tree. */

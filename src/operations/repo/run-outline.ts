@@ -1,17 +1,17 @@
 /** The little that lists of runs and of tasks need to know about one run. It is cached once the run has ended. */
-import { reachedCostLimits } from '../../core/budget/limit-text.ts';
-import type { work } from '../../core/contracts/index.ts';
+import { reachedCostLimits } from '../../features/runs/budget/limit-text.ts';
+import type { work } from '../../features/runs/contracts/index.ts';
 import { taskDetailText } from '../../core/structures/plain-names.ts';
-import { readCaller } from '../../features/run/caller.ts';
-import { readRunLedger } from '../../features/run/delivery/deliveries.ts';
-import { dismissedTasks, originalId } from '../../features/run/delivery/dismissals.ts';
-import type { FinishedWork } from '../../features/run/delivery/ready-tasks.ts';
-import { runCost } from '../../features/run/projection.ts';
-import type { RunRow, RunView } from '../../features/run/types.ts';
-import { type Labelled, taskContent, taskLabel } from '../../features/run/verdict/evidence-display.ts';
+import { readCaller } from '../../features/runs/caller.ts';
+import { readRunLedger } from '../../features/runs/delivery/deliveries.ts';
+import { dismissedTasks, originalId } from '../../features/runs/delivery/dismissals.ts';
+import type { FinishedWork } from '../../features/runs/delivery/ready-tasks.ts';
+import { runCost } from '../../features/runs/projection.ts';
+import type { RunRow, RunView } from '../../features/runs/types.ts';
+import { type Labelled, taskContent, taskLabel } from '../../features/runs/verdict/evidence-display.ts';
 import type { Places } from '../../runtime/embedded/index.ts';
-import { countTasks, currentRound, groupRounds, lastCommittedRound, rejectionNote } from '../../features/run/task-rounds.ts';
-import { readChangeSizes } from '../../features/run/history/task-change.ts';
+import { countTasks, currentRound, groupRounds, lastCommittedRound, rejectionNote } from '../../features/runs/task-rounds.ts';
+import { readChangeSizes } from '../../features/runs/history/task-change.ts';
 
 /**
  * What a task needs: an answer (`question`), a review (`change`), another try (`failed`), or to be landed (`ready`). A task that is

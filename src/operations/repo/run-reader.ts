@@ -8,8 +8,8 @@ import { StoreError } from '../../core/ports/store.ts';
 import { direct } from '../../runtime/embedded/exec.ts';
 import { repositoryPlaces } from '../../runtime/embedded/places.ts';
 import { readStore } from '../../runtime/embedded/store/reading.ts';
-import { readCaller } from '../../features/run/caller.ts';
-import type { RunView } from '../../features/run/types.ts';
+import { readCaller } from '../../features/runs/caller.ts';
+import type { RunView } from '../../features/runs/types.ts';
 import { type Site, storedRun } from './run-records.ts';
 
 const VIEWS_KEPT = 4;

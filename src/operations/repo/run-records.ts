@@ -2,24 +2,29 @@
 import { existsSync } from 'node:fs';
 import { readdir, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { work } from '../../core/contracts/index.ts';
+import type { work } from '../../features/runs/contracts/index.ts';
 import { NewerStoreError, StoreError } from '../../core/ports/store.ts';
 import type { Places, StoreReading } from '../../runtime/embedded/index.ts';
-import type { GitIo } from '../../shared/workspace/index.ts';
+import type { GitIo } from '../../features/runs/workspace/io/index.ts';
 import { callHost } from '../../runtime/embedded/control/host-file.ts';
 import { repositoryPlaces } from '../../runtime/embedded/places.ts';
-import { claimedRuns, emptyRunClaimTime, readTombstone, workingTrees } from '../../shared/workspace/repository/run-claims.ts';
+import {
+  claimedRuns,
+  emptyRunClaimTime,
+  readTombstone,
+  workingTrees,
+} from '../../features/runs/workspace/io/repository/run-claims.ts';
 import { readStore } from '../../runtime/embedded/store/reading.ts';
 import { writeAtomic } from '../../runtime/embedded/atomic-file.ts';
 import { Halts } from '../../platform/halt/halts.ts';
 import { nextStep } from '../../platform/next-step.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { RunOutline } from './run-outline.ts';
-import { runGauges, viewFromRecords } from '../../features/run/projection.ts';
-import { directorySize } from '../../features/run/plan/disk-space.ts';
+import { runGauges, viewFromRecords } from '../../features/runs/projection.ts';
+import { directorySize } from '../../features/runs/plan/disk-space.ts';
 import type { Outcome, Problem } from '../../platform/types.ts';
-import type { AgentMemory, LiveProcess, RunEvidence, RunReading, RunRow, RunView } from '../../features/run/types.ts';
-import type { ReviewSite } from '../../features/run/delivery/review-run.ts';
+import type { AgentMemory, LiveProcess, RunEvidence, RunReading, RunRow, RunView } from '../../features/runs/types.ts';
+import type { ReviewSite } from '../../features/runs/delivery/review-run.ts';
 
 /** The repository that the run operations work on, with its paths (`places`) and its halts. */
 export interface Site {
@@ -67,7 +72,7 @@ export async function storedRunNumbers({ places }: Site): Promise<string[]> {
 }
 
 const loadCacheModules = () =>
-  Promise.all([import('../../features/run/history/reputation/archive.ts'), import('../../features/run/history/run-cache.ts')]);
+  Promise.all([import('../../features/runs/history/reputation/archive.ts'), import('../../features/runs/history/run-cache.ts')]);
 /** Kept, because even a repeated `import()` is slow for hundreds of runs. */
 let cacheModules: ReturnType<typeof loadCacheModules> | undefined;
 
@@ -113,7 +118,7 @@ export async function runMetrics(site: Site, run: string): Promise<Outcome<strin
 }
 
 export async function runEvidence(site: Site, run: string, commits: readonly string[]): Promise<RunEvidence> {
-  const { readEvidence } = await import('../../features/run/history/evidence.ts');
+  const { readEvidence } = await import('../../features/runs/history/evidence.ts');
   return readEvidence(site.io, site.repository, site.places.store(run), site.places.witness, commits);
 }
 

@@ -4,31 +4,31 @@
  * A `Site` is the repository with its paths (`places`) and halts. `Machines` are other computers on which the run's agents work.
  * `site.halts.refusal` returns a problem if a halt covers one of the given scopes, and otherwise null.
  */
-import type { work } from '../../core/contracts/index.ts';
+import type { work } from '../../features/runs/contracts/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
-import { allocateRun, ensureBranch, openRepository } from '../../shared/workspace/repository/open.ts';
-import { checkUserIdentity } from '../../shared/workspace/repository/user-commits.ts';
-import { mergeAllowances, NO_ALLOWANCES, raisedLimits } from '../../platform/default-limits.ts';
-import { readCaller, writeCaller } from '../../features/run/caller.ts';
-import { dismissedField, dismissedTasks } from '../../features/run/delivery/dismissals.ts';
-import type { LiveOptions } from '../../features/run/live-run.ts';
-import type { Machines } from '../../features/run/agents/remote/remote-workers.ts';
-import { spentBy } from '../../features/run/plan/daily-budget.ts';
+import { allocateRun, ensureBranch, openRepository } from '../../features/runs/workspace/io/repository/open.ts';
+import { checkUserIdentity } from '../../features/runs/workspace/io/repository/user-commits.ts';
+import { mergeAllowances, NO_ALLOWANCES, raisedLimits } from '../../features/runs/plan/default-limits.ts';
+import { readCaller, writeCaller } from '../../features/runs/caller.ts';
+import { dismissedField, dismissedTasks } from '../../features/runs/delivery/dismissals.ts';
+import type { LiveOptions } from '../../features/runs/live-run.ts';
+import type { Machines } from '../../features/runs/agents/remote/remote-workers.ts';
+import { spentBy } from '../../features/runs/plan/daily-budget.ts';
 import { nextStep } from '../../platform/next-step.ts';
 import { refuse } from '../../platform/problem.ts';
-import type { ReplySite } from '../../features/run/delivery/reply-to-task.ts';
-import type { Resolver } from '../../features/run/delivery/conflicts/request-resolution.ts';
-import type { ReviewSite } from '../../features/run/delivery/review-run.ts';
-import { loadStandings, withReputations } from '../../features/run/history/reputation/reputation.ts';
-import { reviewerVariableProblem } from '../../features/run/plan/removed-settings.ts';
-import { findShortfall, shortfallProblem } from '../../features/run/plan/cost-shortfall.ts';
-import { diskSpaceProblem } from '../../features/run/plan/disk-space.ts';
-import { storeImages } from '../../features/run/tasks/attached-images.ts';
-import { planId } from '../../features/run/plan/plan-id.ts';
-import { resolvePersonName } from '../../features/run/delivery/signed-commands.ts';
-import { sandboxProblem } from '../../platform/required-sandbox.ts';
+import type { ReplySite } from '../../features/runs/delivery/reply-to-task.ts';
+import type { Resolver } from '../../features/runs/delivery/conflicts/request-resolution.ts';
+import type { ReviewSite } from '../../features/runs/delivery/review-run.ts';
+import { loadStandings, withReputations } from '../../features/runs/history/reputation/reputation.ts';
+import { reviewerVariableProblem } from '../../features/runs/plan/removed-settings.ts';
+import { findShortfall, shortfallProblem } from '../../features/runs/plan/cost-shortfall.ts';
+import { diskSpaceProblem } from '../../features/runs/plan/disk-space.ts';
+import { storeImages } from '../../features/runs/tasks/attached-images.ts';
+import { planId } from '../../features/runs/plan/plan-id.ts';
+import { resolvePersonName } from '../../features/runs/delivery/signed-commands.ts';
+import { sandboxProblem } from '../../features/runs/workspace/required-sandbox.ts';
 import type { Outcome, Problem } from '../../platform/types.ts';
-import type { RaisedLimit } from '../../platform/default-limits.ts';
+import type { RaisedLimit } from '../../features/runs/plan/default-limits.ts';
 import type {
   LiveRun,
   Merged,
@@ -43,7 +43,7 @@ import type {
   RunRequest,
   RunView,
   StartOptions,
-} from '../../features/run/types.ts';
+} from '../../features/runs/types.ts';
 import { type Site, runAccess, storedRun, allRunAgents, alreadyRunningProblem } from './run-records.ts';
 import { dropRun, trimOldRuns } from './retention.ts';
 import { withFileBudget, withFileSettings } from './file-settings.ts';
@@ -60,7 +60,7 @@ export async function prepareRun(site: Site, request: RunRequest): Promise<Outco
   if (!opened.ok) return refuse({ kind: 'missing', what: opened.message, next: opened.todo });
   const complete = await withFileSettings(site, request);
   if (!complete.ok) return complete;
-  const { prepare } = await import('../../features/run/plan/prepare.ts');
+  const { prepare } = await import('../../features/runs/plan/prepare.ts');
   return prepare(site.io, opened, complete.value, (agents) => withReputations(site, agents));
 }
 
@@ -128,7 +128,7 @@ async function allocateAndOpen(
     ...(id === undefined ? {} : { request: { id, plan: planId(prepared) } }),
   };
   // A coding agent delivers by pushing, which runs no commit hook.
-  const { withAcceptedMessages } = await import('../../features/run/plan/commit-style.ts');
+  const { withAcceptedMessages } = await import('../../features/runs/plan/commit-style.ts');
   const accepted = hooks && caller === undefined ? await withAcceptedMessages(site, spec) : { ok: true as const, value: spec };
   if (!accepted.ok) {
     await remoteMachines.value?.close();
@@ -155,7 +155,7 @@ async function allocateAndOpen(
   }
   // Adds the lessons of earlier runs to the repository's memory, in the background. If that fails, the next run or `skein memory`
   // tries again. A short run waits for it, so that its process does not exit with the memory open.
-  const learned = import('../../features/run/history/run-memory.ts')
+  const learned = import('../../features/runs/history/run-memory.ts')
     .then(({ rememberRuns }) => rememberRuns(site.repository))
     .catch(() => 0);
   const ended = Promise.allSettled([live.value.ended, learned]).then(() => live.value.ended);
@@ -243,7 +243,7 @@ export async function resumeRun(
 }
 
 export async function decideReview(site: Site, run: string, decision: ReviewDecision): Promise<Outcome<RunView>> {
-  const { reviewRun } = await import('../../features/run/delivery/review-run.ts');
+  const { reviewRun } = await import('../../features/runs/delivery/review-run.ts');
   const open: ReviewSite['open'] = async (view, review) => {
     // An approved change is checked again before it lands.
     const problem = decision.decision === 'approve' ? await storedSandboxProblem(site, view.run.spec) : null;
@@ -255,8 +255,8 @@ export async function decideReview(site: Site, run: string, decision: ReviewDeci
   const decided = await reviewRun({ ...runAccess(site, run), open, ...(!isOfFleet && { resumeWith }) }, run, decision);
   if (!decided.ok || decision.decision !== 'approve' || decision.resolve !== true) return decided;
 
-  const { resolveApproved } = await import('../../features/run/delivery/conflicts/request-resolution.ts');
-  const { catchProblem } = await import('../../features/run/delivery/reply-to-task.ts');
+  const { resolveApproved } = await import('../../features/runs/delivery/conflicts/request-resolution.ts');
+  const { catchProblem } = await import('../../features/runs/delivery/reply-to-task.ts');
   const resume = (): Promise<Outcome<LiveRun>> => resumeRun(site, run, limits, { by: decision.by }, undefined, decision.task);
   return catchProblem(() => resolveApproved({ ...runAccess(site, run), resume }, decided.value, decision));
 }
@@ -268,19 +268,19 @@ export async function reply(
   text: string,
   options: ReplyOptions,
 ): Promise<Outcome<Replied>> {
-  const { replyToTask } = await import('../../features/run/delivery/reply-to-task.ts');
+  const { replyToTask } = await import('../../features/runs/delivery/reply-to-task.ts');
   const limits = costLimitsOnly(options);
   const resume = (message: work.Reply): Promise<Outcome<LiveRun>> => resumeRun(site, run, limits, {}, message);
   return replyToTask({ ...site, ...runAccess(site, run), resume }, run, task, text, options);
 }
 
 export async function merge(site: Site, run: string, commit: string, options: MergeOptions): Promise<Outcome<Merged>> {
-  const { mergeIntoRun } = await import('../../features/run/delivery/merge-into-run.ts');
+  const { mergeIntoRun } = await import('../../features/runs/delivery/merge-into-run.ts');
   return mergeIntoRun(mergeSite(site, run, options), run, commit, options);
 }
 
 export async function resolver(site: Site, run: string, options: ResolveOptions): Promise<Resolver> {
-  const { createConflictResolver } = await import('../../features/run/delivery/conflicts/request-resolution.ts');
+  const { createConflictResolver } = await import('../../features/runs/delivery/conflicts/request-resolution.ts');
   return createConflictResolver(mergeSite(site, run, options), run, options);
 }
 
@@ -323,7 +323,7 @@ function openSessions(site: Site, machines: readonly string[], options: LiveOpti
 }
 
 async function openRun(site: Site, options: LiveOptions): Promise<Outcome<LiveRun>> {
-  const { openLiveRun, RunIsLive } = await import('../../features/run/live-run.ts');
+  const { openLiveRun, RunIsLive } = await import('../../features/runs/live-run.ts');
   const { CannotStart } = await import('../../platform/open-host.ts');
   try {
     const live = await openLiveRun({ ...options, memory: site.memory });
@@ -381,8 +381,8 @@ function changedLimits(before: work.Limits, changed: ResumeLimits): work.Limits 
 async function openMachines(names: readonly string[], sandbox: work.RunSpec['sandbox']): Promise<Outcome<Machines | null>> {
   if (names.length === 0) return { ok: true, value: null };
   const [{ Machines: RemoteMachines }, { VERSION }] = await Promise.all([
-    import('../../features/run/agents/remote/remote-workers.ts'),
-    import('../../shared/workspace/sandbox-paths.ts'),
+    import('../../features/runs/agents/remote/remote-workers.ts'),
+    import('../../features/runs/workspace/io/sandbox-paths.ts'),
   ]);
   return RemoteMachines.open(names, { version: VERSION, sandbox });
 }

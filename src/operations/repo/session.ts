@@ -1,14 +1,14 @@
 /** Runs the user's own session on a task, within the run's budgets and with an entry in its ledger. */
 import { randomBytes } from 'node:crypto';
-import type { work } from '../../core/contracts/index.ts';
-import { spentBy } from '../../features/run/plan/daily-budget.ts';
-import { resolveAgents } from '../../features/run/plan/prepare.ts';
-import { runSession, type SessionEnding, type SessionOptions, type SessionSite } from '../../features/run/session/session.ts';
-import { sessionAgent, standInAgent } from '../../features/run/session/session-agent.ts';
-import { findScript } from '../../features/run/session/terminal-bridge.ts';
-import type { LiveRun, Prepared, RunRequest } from '../../features/run/types.ts';
+import type { work } from '../../features/runs/contracts/index.ts';
+import { spentBy } from '../../features/runs/plan/daily-budget.ts';
+import { resolveAgents } from '../../features/runs/plan/prepare.ts';
+import { runSession, type SessionEnding, type SessionOptions, type SessionSite } from '../../features/runs/session/session.ts';
+import { sessionAgent, standInAgent } from '../../features/runs/session/session-agent.ts';
+import { findScript } from '../../features/runs/session/terminal-bridge.ts';
+import type { LiveRun, Prepared, RunRequest } from '../../features/runs/types.ts';
 import { ProblemError, unwrap } from '../../platform/problem.ts';
-import { userPath } from '../../shared/workspace/environment/env.ts';
+import { userPath } from '../../features/runs/workspace/io/environment/env.ts';
 import { withinDailyBudget } from './daily-share.ts';
 import { checkRecordable, recordSent } from './land.ts';
 import { runAccess, type Site } from './run-records.ts';

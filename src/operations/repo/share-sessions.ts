@@ -2,8 +2,8 @@
  * Under the default daily budget, a session of a run reserves only a share, so that other runs can start beside it. This module
  * follows a session that has used up its share with the next one, and presents both as one live run.
  */
-import { runCostLimit } from '../../core/budget/cost-limit.ts';
-import type { LiveRun, RunView } from '../../features/run/types.ts';
+import { runCostLimit } from '../../features/runs/budget/cost-limit.ts';
+import type { LiveRun, RunView } from '../../features/runs/types.ts';
 import type { Outcome } from '../../platform/types.ts';
 
 /**

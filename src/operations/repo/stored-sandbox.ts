@@ -1,7 +1,7 @@
 /** Decides whether a stored run may start further agents and checks on this machine. */
-import type { work } from '../../core/contracts/index.ts';
-import { skeinFile } from '../../features/run/config/read.ts';
-import { hasFullSandbox, sandboxProblem } from '../../platform/required-sandbox.ts';
+import type { work } from '../../features/runs/contracts/index.ts';
+import { skeinFile } from '../../features/runs/config/read.ts';
+import { hasFullSandbox, sandboxProblem } from '../../features/runs/workspace/required-sandbox.ts';
 import type { Problem } from '../../platform/types.ts';
 import type { Site } from './run-records.ts';
 import { unwaivedSandboxProblem } from '../../migrations/operations/repo/stored-runs.ts';

@@ -1,7 +1,7 @@
 /** The one list of tasks that need a person, over all runs. `skein status`, `skein review`, the inbox and MCP show it. */
 import { errorMessage } from '../../core/kernel/errors.ts';
-import { readCaller } from '../../features/run/caller.ts';
-import { ReadyTasks, type TaskProgress } from '../../features/run/delivery/ready-tasks.ts';
+import { readCaller } from '../../features/runs/caller.ts';
+import { ReadyTasks, type TaskProgress } from '../../features/runs/delivery/ready-tasks.ts';
 import type { RunOutline, TaskOutline } from './run-outline.ts';
 import { readOutline, type Site, storedRunNumbers } from './run-records.ts';
 

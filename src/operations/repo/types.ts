@@ -1,9 +1,9 @@
 /** The interface that `openRuns` returns: every operation on the runs, halts and ledgers of one repository. */
-import type { CheckOptions, CheckReport } from '../../features/run/change-check/types.ts';
-import type { DraftOptions, PlanDraft } from '../../features/run/tasks/drafting/types.ts';
+import type { CheckOptions, CheckReport } from '../../features/runs/change-check/types.ts';
+import type { DraftOptions, PlanDraft } from '../../features/runs/tasks/drafting/types.ts';
 import type { host } from '../../core/contracts/index.ts';
 import type { HaltAuthority } from '../../core/protocol/index.ts';
-import type { AgentList } from '../../features/run/history/reputation/types.ts';
+import type { AgentList } from '../../features/runs/history/reputation/types.ts';
 import type {
   AgentChoice,
   RunView,
@@ -33,10 +33,10 @@ import type {
   ReplyOptions,
   TaskCheckout,
   TaskPullRequest,
-} from '../../features/run/types.ts';
+} from '../../features/runs/types.ts';
 import type { Outcome, DeadLetterDone } from '../../platform/types.ts';
 import type { Explanation } from '../ledger/types.ts';
-import type { RaisedLimit } from '../../platform/default-limits.ts';
+import type { RaisedLimit } from '../../features/runs/plan/default-limits.ts';
 import type { DrillReport, HaltRow, HaltRequest, HaltReport, ResumeReport, OperatorsReport } from '../../platform/halt/types.ts';
 import type { FleetLedgers, ForkReport, EntryProofReport } from '../ledger/types.ts';
 

@@ -3,7 +3,7 @@
  * Whoever can merge a change must not thereby reach the service's machine or money.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { namesAgent, parseAmount, type SkeinFile } from '../../features/run/config/index.ts';
+import { namesAgent, parseAmount, type SkeinFile } from '../../features/runs/config/index.ts';
 import { WATCH_DEFAULTS } from './settings.ts';
 
 /** Returns the value that applies. */

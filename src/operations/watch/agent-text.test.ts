@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { work } from '../../core/contracts/index.ts';
+import { work } from '../../features/runs/contracts/index.ts';
 import { failureText, logCharsMax, threadContext } from './agent-text.ts';
 import { reportFailures } from './round-request.ts';
 

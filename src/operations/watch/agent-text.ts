@@ -1,6 +1,6 @@
 /** The messages of `skein watch` to the coding agent. */
-import { work } from '../../core/contracts/index.ts';
-import type { CommitCheck } from '../../features/forges/index.ts';
+import { work } from '../../features/runs/contracts/index.ts';
+import type { CommitCheck } from '../../features/runs/forges/index.ts';
 import type { Description, Remark } from './observation.ts';
 import { fenced, paragraphs } from './ticket-text.ts';
 

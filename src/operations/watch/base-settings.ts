@@ -4,8 +4,8 @@
  */
 import { once } from 'node:events';
 import { canonicalJson, sha256Hex } from '../../core/kernel/index.ts';
-import { parseSkeinText, type SkeinFile } from '../../features/run/config/index.ts';
-import { asUser } from '../../features/run/index.ts';
+import { parseSkeinText, type SkeinFile } from '../../features/runs/config/index.ts';
+import { asUser } from '../../features/runs/index.ts';
 import { ProblemError, unwrap } from '../../platform/problem.ts';
 import { Remote, type Tip } from '../coding/remote.ts';
 import { changedKeys, withinAccepted } from './accepted-settings.ts';

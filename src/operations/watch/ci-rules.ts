@@ -1,5 +1,5 @@
 /** Decides which CI checks block a merge, and which failures are worth a round. */
-import type { CommitCheck } from '../../features/forges/index.ts';
+import type { CommitCheck } from '../../features/runs/forges/index.ts';
 import type { Observation } from './observation.ts';
 import type { TicketState } from './ticket-state.ts';
 

@@ -1,6 +1,6 @@
 /** Decides what the coding agent is given in a round: the task, people's comments, CI failures or a conflict. */
-import { work } from '../../core/contracts/index.ts';
-import { isQuestion } from '../../core/protocol/runs/questions.ts';
+import { work } from '../../features/runs/contracts/index.ts';
+import { isQuestion } from '../../features/runs/contracts/questions.ts';
 import { type CodingVerdict, TEXT_CHARS_MAX } from '../coding/contract.ts';
 import { ANSWER_IN_THREADS, editText, remarkText, threadContext } from './agent-text.ts';
 import { BASE_RESULT_MS, blockingChecks, isFixedOnBase, unreportedFailures } from './ci-rules.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { sha256Hex } from '../../core/kernel/index.ts';
-import { ForgeError } from '../../features/forges/index.ts';
+import { ForgeError } from '../../features/runs/forges/index.ts';
 import { changeQueue, mergeTicket } from './merge-queue.ts';
 import { NEW_TICKET } from './ticket-state.ts';
 

@@ -3,7 +3,7 @@
  * contains the newest commit of its base, and has passed both the repository's checks and CI. Where the forge has a merge queue,
  * that queue checks it against the base instead.
  */
-import type { CommitCheck } from '../../features/forges/index.ts';
+import type { CommitCheck } from '../../features/runs/forges/index.ts';
 import type { BranchFacts } from '../coding/branch-facts.ts';
 import type { CodingVerdict } from '../coding/contract.ts';
 import { blockingChecks, namesRequiredChecks } from './ci-rules.ts';

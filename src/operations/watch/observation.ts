@@ -6,7 +6,7 @@
  * are its writer, followed by anyone who edited it.
  */
 import { sha256Hex } from '../../core/kernel/index.ts';
-import type { Authored, Comment, Forge, ForgePullRequest, Ticket, Tracker } from '../../features/forges/index.ts';
+import type { Authored, Comment, Forge, ForgePullRequest, Ticket, Tracker } from '../../features/runs/forges/index.ts';
 import type { BranchFacts } from '../coding/branch-facts.ts';
 import type { CodingRequest } from '../coding/contract.ts';
 import { type Command, parseComment, type ParsedComment } from './commands.ts';

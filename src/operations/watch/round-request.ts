@@ -1,6 +1,6 @@
 /** Builds what a round sends to the coding agent besides its message: the images of the ticket, and the logs of failed CI jobs. */
 import type { AgentContext } from '../../features/fleet/engine/index.ts';
-import { type CommitCheck, logExcerpt } from '../../features/forges/index.ts';
+import { type CommitCheck, logExcerpt } from '../../features/runs/forges/index.ts';
 import type { Attachment, CodingRequest } from '../coding/contract.ts';
 import { failureText, logCharsMax } from './agent-text.ts';
 import { imageUrls } from './images.ts';

@@ -1,5 +1,5 @@
 /** The settings by which `skein watch` decides, and the actions that it can decide on. */
-import type { CommitCheck } from '../../features/forges/index.ts';
+import type { CommitCheck } from '../../features/runs/forges/index.ts';
 import type { CodingRequest } from '../coding/contract.ts';
 import type { Place, Remark } from './observation.ts';
 import type { TeamRules } from './settings.ts';

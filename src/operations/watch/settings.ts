@@ -1,5 +1,5 @@
 /** The settings of `skein watch` that can change while it runs, and how a fleet follows them. */
-import { UNATTENDED_DAILY_USD } from '../../platform/default-limits.ts';
+import { UNATTENDED_DAILY_USD } from '../../features/runs/plan/default-limits.ts';
 import type { RunSettings } from '../coding/options.ts';
 
 export const WATCH_DEFAULTS = {

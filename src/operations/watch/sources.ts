@@ -14,9 +14,9 @@ import {
   openForge,
   openLinear,
   type ServiceClient,
-} from '../../features/forges/index.ts';
-import type { SkeinFile } from '../../features/run/config/index.ts';
-import { asUser, tokenFiles } from '../../features/run/index.ts';
+} from '../../features/runs/forges/index.ts';
+import type { SkeinFile } from '../../features/runs/config/index.ts';
+import { asUser, tokenFiles } from '../../features/runs/index.ts';
 import { ProblemError } from '../../platform/problem.ts';
 import type { Runs } from '../repo/index.ts';
 import { FILE_AUTHOR, type TaskFileOptions, taskFileTracker } from './task-file-tracker.ts';

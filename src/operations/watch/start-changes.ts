@@ -6,7 +6,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { errorMessage, isPlainObject } from '../../core/kernel/index.ts';
 import { spellOut } from '../../core/structures/invisible-text.ts';
-import type { SkeinFile } from '../../features/run/config/index.ts';
+import type { SkeinFile } from '../../features/runs/config/index.ts';
 import { writeAtomic } from '../../runtime/embedded/atomic-file.ts';
 import type { BaseSettingsOptions } from './base-settings.ts';
 import type { WatchSettings } from './settings.ts';

@@ -8,8 +8,8 @@
 import { mkdir, readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { errorMessage, sha256Hex } from '../../core/kernel/index.ts';
-import { ForgeError } from '../../features/forges/index.ts';
-import { type ListedTasks, withoutPosition } from '../../features/run/index.ts';
+import { ForgeError } from '../../features/runs/forges/index.ts';
+import { type ListedTasks, withoutPosition } from '../../features/runs/index.ts';
 import { writeAtomic } from '../../runtime/embedded/index.ts';
 
 interface Entry {

@@ -1,8 +1,8 @@
 /** What `skein watch` writes on tickets and pull requests. Named people are the accounts that may steer work. */
 import { truncate } from '../../core/kernel/truncate.ts';
-import { labelText } from '../../core/protocol/runs/completion.ts';
+import { labelText } from '../../features/runs/contracts/completion.ts';
 import { sha256Hex } from '../../core/kernel/index.ts';
-import { escapeMarkdown, evidenceMarkdown } from '../../features/run/verdict/evidence-display.ts';
+import { escapeMarkdown, evidenceMarkdown } from '../../features/runs/verdict/evidence-display.ts';
 import { mentionName } from './commands.ts';
 import type { Observation, Withheld } from './observation.ts';
 import { lastReply, type Round, type TicketState } from './ticket-state.ts';

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { checkOptions, InvalidOptionError, is, type OptionRule } from '../../core/kernel/index.ts';
 import { fleet } from '../../features/fleet/definition.ts';
 import type { FleetDefinition, RunningFleet } from '../../features/fleet/index.ts';
-import type { Forge, ServiceClient, Tracker } from '../../features/forges/index.ts';
+import type { Forge, ServiceClient, Tracker } from '../../features/runs/forges/index.ts';
 import { codingAgent } from '../coding/agent.ts';
 import type { CodingAgentOptions } from '../coding/options.ts';
 import { BUDGET_USD_MAX } from './commands.ts';

@@ -3,7 +3,8 @@
  * or act in bulk. A confirmation is never remembered, and a terminal alone does not count as one. The user must type yes after
  * reading the plan, or pass `--yes`. To relax a restriction, naming an operator key with `--key` is enough too.
  */
-import type { Problem, RaisedLimit } from '../../platform/index.ts';
+import type { Problem } from '../../platform/index.ts';
+import type { RaisedLimit } from '../../features/runs/plan/default-limits.ts';
 import type { Parsed } from '../shared/flags.ts';
 import type { Surface } from '../shared/surface.ts';
 import { bytes, clean } from '../shared/terminal.ts';

@@ -6,7 +6,7 @@
 import type { CallToolResult, ServerContext } from '@modelcontextprotocol/server';
 import { parseJson } from '../../core/kernel/parse-json.ts';
 import type { MessageClient } from '../../features/fleet/index.ts';
-import { serveMemoryTools } from '../../features/run/agents/context/attempt-memory.ts';
+import { serveMemoryTools } from '../../features/runs/agents/context/attempt-memory.ts';
 import type { Outcome } from '../../platform/index.ts';
 import { ProblemError } from '../../platform/problem.ts';
 import { Calls, encodeTasks } from '../shared/calls.ts';

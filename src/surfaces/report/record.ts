@@ -1,6 +1,6 @@
 /** Records what the HTTP API answers about one run, so that the console's views can show that run without a server. */
 import { errorMessage } from '../../core/kernel/errors.ts';
-import type { RunView } from '../../features/run/index.ts';
+import type { RunView } from '../../features/runs/index.ts';
 import type { Runs } from '../../operations/repo/index.ts';
 import { type ApiContext, openContext } from '../http/context.ts';
 import type { ApiRequest } from '../http/route.ts';
@@ -10,7 +10,7 @@ import { RUN_ROUTES } from '../http/routes/runs/runs.ts';
 import { shownCommit } from '../shared/diff-marks.ts';
 import type { Surface } from '../shared/surface.ts';
 import { attemptEvidence } from '../shared/task-evidence.ts';
-import { groupRounds } from '../../features/run/task-rounds.ts';
+import { groupRounds } from '../../features/runs/task-rounds.ts';
 
 /** Diffs and transcripts are recorded up to these limits, the most important first. The page says when one is missing. */
 const DETAIL_CHARS_MAX = 4_000_000;

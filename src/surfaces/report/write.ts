@@ -4,7 +4,7 @@
  */
 import { hash } from 'node:crypto';
 import type { Runs } from '../../operations/repo/index.ts';
-import type { RunView } from '../../features/run/index.ts';
+import type { RunView } from '../../features/runs/index.ts';
 import type { RunSummary } from '../shared/schema.ts';
 import type { Surface } from '../shared/surface.ts';
 import { stateWord } from '../shared/summary-text.ts';

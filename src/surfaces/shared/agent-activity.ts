@@ -2,10 +2,10 @@
  * Follows the transcripts of a run's attempts, to show what each agent is doing now and what it last said. An attempt can have
  * two transcripts: that of the agent that does the task, and that of the agent that reviews its change.
  */
-import { withRunningLanes } from '../../features/run/projection.ts';
-import type { RunView } from '../../features/run/index.ts';
-import type { work } from '../../core/contracts/index.ts';
-import { RunTranscripts, type TranscriptEvent } from '../../features/run/history/transcripts.ts';
+import { withRunningLanes } from '../../features/runs/projection.ts';
+import type { RunView } from '../../features/runs/index.ts';
+import type { work } from '../../features/runs/contracts/index.ts';
+import { RunTranscripts, type TranscriptEvent } from '../../features/runs/history/transcripts.ts';
 import { clean, clip, type Style, symbol } from './terminal.ts';
 
 /** The current activity in one attempt at a task. */

@@ -1,7 +1,7 @@
 /** Names and counts a task's attempts for people. Neither a reproduction nor a further candidate is a retry. */
 import { plural } from '../../core/kernel/plural.ts';
-import type { work } from '../../core/contracts/index.ts';
-import { assessedEvidence, shortfallReasons, describeObjections } from '../../features/run/verdict/evidence-display.ts';
+import type { work } from '../../features/runs/contracts/index.ts';
+import { assessedEvidence, shortfallReasons, describeObjections } from '../../features/runs/verdict/evidence-display.ts';
 
 /** An attempt's record, which has `isCandidate`, or its JSON document, which has `candidate`. */
 type Attempt = Pick<work.AttemptRecord, 'fence' | 'outcome' | 'role' | 'isCandidate' | 'resolves'> & {

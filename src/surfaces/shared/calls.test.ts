@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { parseTasks } from '../../features/run/tasks/core/task-file.ts';
+import { parseTasks } from '../../features/runs/tasks/core/task-file.ts';
 import { encodeTasks } from './calls.ts';
 
 it.each([

@@ -2,10 +2,10 @@
  * The notes that are shown beside a landed or held change: what screening flagged in it, its conflicts, the work that it
  * lacks, and the files that were regenerated with it.
  */
-import type { work } from '../../core/contracts/index.ts';
-import { accountedHunks, describeAccounted } from '../../core/protocol/runs/accounted-hunks.ts';
-import { comparisonNotes, skipNotes } from '../../core/protocol/runs/completion.ts';
-import { describeLeftOut } from '../../core/protocol/runs/left-out.ts';
+import type { work } from '../../features/runs/contracts/index.ts';
+import { accountedHunks, describeAccounted } from '../../features/runs/contracts/accounted-hunks.ts';
+import { comparisonNotes, skipNotes } from '../../features/runs/contracts/completion.ts';
+import { describeLeftOut } from '../../features/runs/contracts/left-out.ts';
 import type { RunSummary } from './schema.ts';
 
 type Task = RunSummary['tasks'][number];

@@ -1,7 +1,7 @@
 /** Sums up many finished tasks in a few lines of text: how well they are tested, and each warning with the tasks that it concerns. */
-import { completionLabel, labelText } from '../../core/protocol/runs/completion.ts';
+import { completionLabel, labelText } from '../../features/runs/contracts/completion.ts';
 import { ruleName } from '../../core/structures/plain-names.ts';
-import { evidenceWarnings } from '../../features/run/verdict/evidence-display.ts';
+import { evidenceWarnings } from '../../features/runs/verdict/evidence-display.ts';
 import { isRejected } from './attempt-text.ts';
 import { changeNotes } from './change-notes.ts';
 import type { Task } from './summary-text.ts';

@@ -1,6 +1,6 @@
 /** Turns a change's evidence into marks for its diff: the lines that no test ran, and the faults that no test noticed. */
-import type { work } from '../../core/contracts/index.ts';
-import { assessedEvidence, taskContent } from '../../features/run/verdict/evidence-display.ts';
+import type { work } from '../../features/runs/contracts/index.ts';
+import { assessedEvidence, taskContent } from '../../features/runs/verdict/evidence-display.ts';
 
 /** Each kind has a symbol, so that colour is never the only cue. A line with several marks shows the first kind's symbol. */
 export const MARK_KINDS = {

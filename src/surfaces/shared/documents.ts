@@ -1,5 +1,5 @@
 /** The JSON documents of operations, which the CLI prints and MCP tools return. */
-import type { RunRow } from '../../features/run/index.ts';
+import type { RunRow } from '../../features/runs/index.ts';
 import type { Explained, OrderedHalt, Verification } from '../../operations/index.ts';
 import type { Learned } from '../../operations/memory/learn.ts';
 import type { Recalled } from '../../operations/memory/recall.ts';

@@ -1,6 +1,6 @@
 /** The JSON schema of a change's evidence, which mirrors the record `work.Evidence`. */
 import type { Static, TSchema } from 'typebox';
-import type { work } from '../../core/contracts/index.ts';
+import type { work } from '../../features/runs/contracts/index.ts';
 import { described } from '../../core/protocol/schemas/described.ts';
 import { Type } from '../../core/protocol/schemas/schema.ts';
 

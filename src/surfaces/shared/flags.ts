@@ -1,7 +1,7 @@
 /** The parser for command-line flags, the type that declares a flag, and the flags that several commands share. Does no I/O. */
 import { parseArgs } from 'node:util';
 import { hint } from '../../core/kernel/edit-distance.ts';
-import { PRESET_NAMES, FLAG_KINDS, REVIEW_KINDS } from '../../core/protocol/runs/run-options.ts';
+import { PRESET_NAMES, FLAG_KINDS, REVIEW_KINDS } from '../../features/runs/contracts/run-options.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import type { Outcome, Problem } from '../../platform/index.ts';
 import { type FlagType, PORT } from './flag-types.ts';

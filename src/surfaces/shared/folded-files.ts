@@ -1,5 +1,5 @@
 /** Decides which files of a change a review shows first, and which it names without showing their lines. */
-import { isLockFile, isMigration, isMigrationSnapshot } from '../../features/run/verdict/evidence-display.ts';
+import { isLockFile, isMigration, isMigrationSnapshot } from '../../features/runs/verdict/evidence-display.ts';
 
 export const FILE_ROLES = ['migration', 'migration snapshot', 'lock file'] as const;
 export type FileRole = (typeof FILE_ROLES)[number];

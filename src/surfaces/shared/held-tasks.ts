@@ -9,9 +9,9 @@ import {
   completeTaskIds,
 } from '../../operations/run-names.ts';
 import type { Outcome } from '../../platform/index.ts';
-import type { RunView } from '../../features/run/index.ts';
-import { dismissedTasks, newestTasks } from '../../features/run/delivery/dismissals.ts';
-import type { work } from '../../core/contracts/index.ts';
+import type { RunView } from '../../features/runs/index.ts';
+import { dismissedTasks, newestTasks } from '../../features/runs/delivery/dismissals.ts';
+import type { work } from '../../features/runs/contracts/index.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { usage } from './flags.ts';
 import { stateText } from './summary-text.ts';

@@ -1,7 +1,7 @@
 /** What a user can do about a task that is not done. Pure. */
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { DISMISSED } from '../../core/structures/plain-names.ts';
-import type { work } from '../../core/contracts/index.ts';
+import type { work } from '../../features/runs/contracts/index.ts';
 
 /** Returns a command or an instruction, or '' for a task that is done, in progress or only waiting for others. */
 export function nextStep(

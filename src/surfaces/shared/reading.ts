@@ -1,7 +1,7 @@
 /** Reads a run from another process, and builds the same summary that the run itself prints, together with whether it is live. */
 import type { Runs } from '../../operations/repo/index.ts';
 import type { HaltRow, Outcome } from '../../platform/index.ts';
-import type { RunReading } from '../../features/run/index.ts';
+import type { RunReading } from '../../features/runs/index.ts';
 import type { RunSummary } from './schema.ts';
 import { summarise, estimateSwarm } from './summary.ts';
 import type { Surface } from './surface.ts';
@@ -26,9 +26,9 @@ export async function readRun(runs: Runs, run: string, surface: Pick<Surface, 'n
   const { versions } = surface;
   const activeHalts = await runs.halts();
   const halts = activeHalts.ok ? activeHalts.value : [];
-  const { readChangeSizes } = await import('../../features/run/history/task-change.ts');
+  const { readChangeSizes } = await import('../../features/runs/history/task-change.ts');
   const sizes = await readChangeSizes(runs.repository, reading.view);
-  const { dismissedTasks } = await import('../../features/run/delivery/dismissals.ts');
+  const { dismissedTasks } = await import('../../features/runs/delivery/dismissals.ts');
   const dismissed = await dismissedTasks(runs.repository, reading.view);
   const context = {
     versions,

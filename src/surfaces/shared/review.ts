@@ -2,13 +2,13 @@
  * Reads what awaits a person's approval, for `skein review`: the messages that a fleet's policy holds, and the tasks of all
  * runs that need a person. Each comes with the commands that deal with it.
  */
-import type { work } from '../../core/contracts/index.ts';
+import type { work } from '../../features/runs/contracts/index.ts';
 import { StorageError } from '../../core/kernel/index.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { describeApproval } from '../../core/structures/data-summary.ts';
 import { pendingApprovals } from '../../features/fleet/engine/approvals/approval-store.ts';
-import { reproductionPatch } from '../../features/run/history/reproduction-patch.ts';
-import type { RunView } from '../../features/run/index.ts';
+import { reproductionPatch } from '../../features/runs/history/reproduction-patch.ts';
+import type { RunView } from '../../features/runs/index.ts';
 import { findApprovals, isApprovalId } from '../../operations/approvals.ts';
 import type { Deployment, StoredApprovals } from '../../operations/index.ts';
 import type { Runs, WaitingTask } from '../../operations/repo/index.ts';
@@ -22,12 +22,18 @@ import { iso } from './iso-time.ts';
 import { taskDocument } from './summary.ts';
 import { isHeldForReproduction } from './summary-text.ts';
 import { waitingDocuments } from './waiting-tasks.ts';
-import { currentRound, roundsOf } from '../../features/run/task-rounds.ts';
-import { changeParts, type ChangeSize, changeSize, isComposite, readTaskChange } from '../../features/run/history/task-change.ts';
+import { currentRound, roundsOf } from '../../features/runs/task-rounds.ts';
+import {
+  changeParts,
+  type ChangeSize,
+  changeSize,
+  isComposite,
+  readTaskChange,
+} from '../../features/runs/history/task-change.ts';
 import { wholeTaskDocument } from './whole-tasks.ts';
 import { type ConversationEntry, taskConversation } from './task-conversation.ts';
-import { textWithImages } from '../../features/run/verdict/evidence-display.ts';
-import { originalId } from '../../features/run/delivery/dismissals.ts';
+import { textWithImages } from '../../features/runs/verdict/evidence-display.ts';
+import { originalId } from '../../features/runs/delivery/dismissals.ts';
 
 export type Review = Awaited<ReturnType<typeof readReview>>;
 

@@ -5,7 +5,7 @@
  */
 import { type Static, type TSchema, Type } from 'typebox';
 import { described } from '../../core/protocol/schemas/described.ts';
-import { SkeinFile } from '../../features/run/config/skein-file.ts';
+import { SkeinFile } from '../../features/runs/config/skein-file.ts';
 import { EvidenceJson } from './evidence-schema.ts';
 import { NextStep } from './next-step-schema.ts';
 

@@ -1,8 +1,8 @@
 /** Phrases about a run summary that the terminal and the console share. */
 import { plural } from '../../core/kernel/plural.ts';
-import type { work } from '../../core/contracts/index.ts';
-import { labelText, NO_TEST_RAN } from '../../core/protocol/runs/completion.ts';
-import { type EvidenceDetail, evidenceLines, NOT_MEASURED } from '../../features/run/verdict/evidence-display.ts';
+import type { work } from '../../features/runs/contracts/index.ts';
+import { labelText, NO_TEST_RAN } from '../../features/runs/contracts/completion.ts';
+import { type EvidenceDetail, evidenceLines, NOT_MEASURED } from '../../features/runs/verdict/evidence-display.ts';
 import type { NextStep } from '../../platform/next-step.ts';
 import type { RunSummary } from './schema.ts';
 import { costAmount, money } from './terminal.ts';

@@ -8,15 +8,15 @@
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { liftCommand, formatHalt } from '../../operations/halt-text.ts';
 import type { HaltRow } from '../../platform/index.ts';
-import type { Prepared, RunView, SwarmView } from '../../features/run/index.ts';
-import type { work } from '../../core/contracts/index.ts';
+import type { Prepared, RunView, SwarmView } from '../../features/runs/index.ts';
+import type { work } from '../../features/runs/contracts/index.ts';
 import { estimateFlag } from '../../core/kernel/cost-estimate.ts';
-import { completionText } from '../../core/protocol/runs/completion.ts';
-import type { ChangeSize, RunCost } from '../../features/run/index.ts';
-import { findShortfall, shortfallText } from '../../features/run/plan/cost-shortfall.ts';
-import { notionalPriceNotes } from '../../features/run/plan/notional-prices.ts';
-import { attemptsInOrder, progressOf, runCost } from '../../features/run/projection.ts';
-import { assessedEvidence, taskContent, taskLeftOut } from '../../features/run/verdict/evidence-display.ts';
+import { completionText } from '../../features/runs/contracts/completion.ts';
+import type { ChangeSize, RunCost } from '../../features/runs/index.ts';
+import { findShortfall, shortfallText } from '../../features/runs/plan/cost-shortfall.ts';
+import { notionalPriceNotes } from '../../features/runs/plan/notional-prices.ts';
+import { attemptsInOrder, progressOf, runCost } from '../../features/runs/projection.ts';
+import { assessedEvidence, taskContent, taskLeftOut } from '../../features/runs/verdict/evidence-display.ts';
 import { evidenceDocument } from './evidence-schema.ts';
 import { iso } from './iso-time.ts';
 import { nextStep } from './next-steps.ts';
@@ -24,7 +24,7 @@ import { awaitsPerson, stopReasonText } from './summary-text.ts';
 import { formatDuration } from '../../core/kernel/duration.ts';
 import type { PlanDocument, RunSummary } from './schema.ts';
 import { activeUsageLimits, usageLimitDocument, usageLimitText } from './usage-limits.ts';
-import { shownCostLimit, reachedCostLimits } from '../../features/run/plan/cost-limits.ts';
+import { shownCostLimit, reachedCostLimits } from '../../features/runs/plan/cost-limits.ts';
 
 export { liftCommand, formatHalt } from '../../operations/halt-text.ts';
 
@@ -462,7 +462,7 @@ export function verdictDocument(verdict: work.VerdictSummary): RunSummary['tasks
  * avoids loading the planner.
  */
 export async function estimateSwarm(view: RunView): Promise<SwarmView | null> {
-  return view.probes.length === 0 ? null : (await import('../../features/run/plan/swarm.ts')).estimateParallelism(view);
+  return view.probes.length === 0 ? null : (await import('../../features/runs/plan/swarm.ts')).estimateParallelism(view);
 }
 
 function swarmDocument(swarm: SwarmView | null): RunSummary['swarm'] {

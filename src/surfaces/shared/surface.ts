@@ -4,9 +4,9 @@
  * `SKEIN_OUTPUT=text` asks for text without a terminal. Progress goes to stderr.
  */
 import { withDisplayNames } from '../../core/structures/plain-names.ts';
-import type { SkeinFile } from '../../features/run/config/index.ts';
+import type { SkeinFile } from '../../features/runs/config/index.ts';
 import type { OpenRuns } from '../../operations/repo/index.ts';
-import type { GoalPack } from '../../features/run/index.ts';
+import type { GoalPack } from '../../features/runs/index.ts';
 import type { Outcome, Problem, ProblemError } from '../../platform/index.ts';
 import type { ProblemDocument, RunSummary } from './schema.ts';
 import { clean, type Style, styleFor } from './terminal.ts';
@@ -124,5 +124,5 @@ export function fail(surface: Surface, json: boolean, given: Problem, more: Pick
 
 /** Reads `skein.yaml`. The parser is loaded on demand, so that `halt` and `status` do not depend on it. */
 export async function skeinFile(repository: string): Promise<Outcome<SkeinFile>> {
-  return (await import('../../features/run/config/read.ts')).skeinFile(repository);
+  return (await import('../../features/runs/config/read.ts')).skeinFile(repository);
 }

@@ -1,5 +1,5 @@
 /** Puts together what people and the agent said in all rounds of a task. */
-import type { work } from '../../core/contracts/index.ts';
+import type { work } from '../../features/runs/contracts/index.ts';
 
 export type ConversationEntry = Pick<work.TaskMessage, 'from' | 'by' | 'text' | 'at' | 'images'>;
 

@@ -1,12 +1,12 @@
 /** The label of a change and its unchecked lines, from the same records as a run's summary. */
-import type { work } from '../../core/contracts/index.ts';
+import type { work } from '../../features/runs/contracts/index.ts';
 import {
   assessedEvidence,
   evidenceLines,
   type Labelled,
   taskLabel,
   uncheckedLines,
-} from '../../features/run/verdict/evidence-display.ts';
+} from '../../features/runs/verdict/evidence-display.ts';
 
 export { type Labelled, taskLabel };
 

@@ -1,5 +1,5 @@
 /** Describes the agents that a provider's usage limit has paused, in the same words on every surface. */
-import type { work } from '../../core/contracts/index.ts';
+import type { work } from '../../features/runs/contracts/index.ts';
 import type { RunSummary } from './schema.ts';
 
 export type UsageLimitDocument = NonNullable<RunSummary['usageLimits']>[number];

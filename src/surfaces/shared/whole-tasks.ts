@@ -1,6 +1,6 @@
 /** Turns the tasks of a JSON summary, which lists each follow-up, into those that people see. */
-import { mergeLeftOut } from '../../core/protocol/runs/left-out.ts';
-import { currentRound, lastCommittedRound } from '../../features/run/task-rounds.ts';
+import { mergeLeftOut } from '../../features/runs/contracts/left-out.ts';
+import { currentRound, lastCommittedRound } from '../../features/runs/task-rounds.ts';
 import type { RunSummary } from './schema.ts';
 
 type Task = RunSummary['tasks'][number];

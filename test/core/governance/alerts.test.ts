@@ -1,6 +1,6 @@
 /**
  * Alert rules, from what happens to a host until somebody is told: every number is one that the host measured itself. That of agents
- * over their limits is in test/features/run/pains/pains.test.ts, that of a halt which is not acknowledged in test/chaos/halt.test.ts.
+ * over their limits is in test/features/runs/pains/pains.test.ts, that of a halt which is not acknowledged in test/chaos/halt.test.ts.
  */
 import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';

@@ -5,7 +5,8 @@ import { Type } from 'typebox';
 import { beforeEach, expect, it } from 'vitest';
 import { openHost } from '../../../src/entry/index.ts';
 import { policyFiles, policyState } from '../../../src/platform/policy/policy.ts';
-import { catalogue, work } from '../../../src/core/contracts/index.ts';
+import { builtInContracts } from '../../../src/operations/catalogue.ts';
+import { work } from '../../../src/features/runs/contracts/index.ts';
 import { contractDocument } from '../../../src/core/governance/index.ts';
 import type { Actor } from '../../../src/core/ports/index.ts';
 import { type Contract, type ContractTerms, defineContract } from '../../../src/core/protocol/index.ts';
@@ -70,7 +71,7 @@ it('hosts and policies that know the released version of a work contract accept 
   const { shownCostMax: _shown, day: _day, ...limits } = properties.limits.properties;
   const schema = Type.Object({ ...properties, limits: Type.Object(limits, closed) }, closed);
   const released = defineContract(work.ResumeIntent.type, schema);
-  expect(catalogue().meet([{ type: released.type, minor: 0, hash: released.hash, number: 103 }]).ok).toBe(true);
+  expect(builtInContracts().meet([{ type: released.type, minor: 0, hash: released.hash, number: 103 }]).ok).toBe(true);
   await signContract(released);
   expect(await tryOpen(work.ResumeIntent)).toBe('open');
   expect(await tryOpen(defineContract(released.type, Type.Object({}, closed)))).toContain('two reviewers have not signed');
@@ -78,7 +79,7 @@ it('hosts and policies that know the released version of a work contract accept 
 
 it('a built-in contract that changed since a release stays compatible with signed policies and the latest release', () => {
   const current = new Map(
-    catalogue()
+    builtInContracts()
       .list()
       .map((contract) => [contract.type, contract]),
   );

@@ -12,7 +12,7 @@ import {
 } from '../../../src/platform/policy/policy.ts';
 import { openActiveGate } from '../../../src/platform/policy/gate.ts';
 import { policyStore } from '../../../src/platform/policy/ledger.ts';
-import { catalogue } from '../../../src/core/contracts/index.ts';
+import { builtInContracts } from '../../../src/operations/catalogue.ts';
 import { compilePolicies, createGate, type PolicyGate } from '../../../src/core/governance/index.ts';
 import { ruleGate } from '../../../src/core/host/index.ts';
 import type { Action, Observed } from '../../../src/core/ports/index.ts';
@@ -66,7 +66,7 @@ describe('the policy gate', () => {
   const gate: PolicyGate = createGate({ set });
 
   it('allows a trading order that matches the built-in order contract', () => {
-    expect(catalogue().get('order.intent.route.v2')!.check(order().input)).toBe(true);
+    expect(builtInContracts().get('order.intent.route.v2')!.check(order().input)).toBe(true);
     expect(gate.decide(order()).verdict).toBe('allow');
   });
 

@@ -6,7 +6,7 @@ import { loadPolicy, policyFiles, shadowPolicy } from '../../../src/platform/pol
 import { blocksOf } from '../../manual/examples.ts';
 import { openActiveGate } from '../../../src/platform/policy/gate.ts';
 import { ruleGate } from '../../../src/core/host/index.ts';
-import { repository, request, runToEnd, shell } from '../../features/run/repositories.ts';
+import { repository, request, runToEnd, shell } from '../../features/runs/repositories.ts';
 import { activate, NO_AGENTS, reviewer, writePolicy } from './reviewers.ts';
 
 it("a dry run of a repository's first policy reports which actions of earlier runs it would decide differently", async () => {

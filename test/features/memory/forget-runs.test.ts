@@ -1,9 +1,9 @@
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { openMemory } from '../../../src/entry/index.ts';
-import { rememberRuns } from '../../../src/features/run/history/run-memory.ts';
-import { loadPlanningHistory } from '../../../src/features/run/history/run-memory.ts';
-import { repository, request, runToEnd, shell } from '../run/repositories.ts';
+import { rememberRuns } from '../../../src/features/runs/history/run-memory.ts';
+import { loadPlanningHistory } from '../../../src/features/runs/history/run-memory.ts';
+import { repository, request, runToEnd, shell } from '../runs/repositories.ts';
 
 it('does not learn from a run again after its memories were erased', async ({ annotate }) => {
   await annotate('runs an agent in a repository');

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { openMemory } from '../../../src/entry/index.ts';
-import { rememberRuns, forgetRuns } from '../../../src/features/run/history/run-memory.ts';
+import { rememberRuns, forgetRuns } from '../../../src/features/runs/history/run-memory.ts';
 import { join } from 'node:path';
-import { fleetOf, git, repository, request, runToEnd, shell } from '../run/repositories.ts';
+import { fleetOf, git, repository, request, runToEnd, shell } from '../runs/repositories.ts';
 
 const MESSAGES = ['write one', 'write two', 'write the slow one'];
 const WRITER = shell(

@@ -4,7 +4,7 @@ import { createServer, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
 import { type ModelServers, type ModelsOptions, openModels } from '../../../src/entry/index.ts';
-import { runInProcess } from '../run/process.ts';
+import { runInProcess } from '../runs/process.ts';
 
 /** Answers `pages`, and holds chat requests until the test ends them. It has no tokenizer. */
 async function server(pages: Record<string, string> = {}) {

@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import type { ModelServer, ModelServers } from '../../../src/entry/index.ts';
 import { styleFor } from '../../../src/surfaces/shared/terminal.ts';
 import { modelsLine } from '../../../src/surfaces/cli/commands/models.ts';
-import { runInProcess } from '../run/process.ts';
+import { runInProcess } from '../runs/process.ts';
 
 it('rejects invalid model server addresses before it listens', async () => {
   const taken = createServer().listen(0, '127.0.0.1');

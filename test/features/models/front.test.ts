@@ -13,7 +13,7 @@ import {
   hangs,
   repliesWith,
   type Script,
-} from '../run/model-agent/endpoint.ts';
+} from '../runs/model-agent/endpoint.ts';
 
 const closing: (() => Promise<void>)[] = [];
 afterEach(async () => {

@@ -1,8 +1,8 @@
 /** `skein models serve` and `skein run` as a person starts them: a model agent works through two servers of which one is down. */
 import { afterEach, expect, it, vi } from 'vitest';
-import { CALCULATOR, git, repository } from '../run/repositories.ts';
-import { skein, runInProcess } from '../run/process.ts';
-import { calls, type Endpoint, endpoint, fails, repliesWith } from '../run/model-agent/endpoint.ts';
+import { CALCULATOR, git, repository } from '../runs/repositories.ts';
+import { skein, runInProcess } from '../runs/process.ts';
+import { calls, type Endpoint, endpoint, fails, repliesWith } from '../runs/model-agent/endpoint.ts';
 
 const KEY = 'sk-through-the-front-123';
 let servers: Endpoint[] = [];

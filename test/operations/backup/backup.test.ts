@@ -10,7 +10,7 @@ import { ArchiveWriter } from '../../../src/operations/backup/io/index.ts';
 import { readStore, SegmentKeys, SqliteRegister } from '../../../src/runtime/embedded/index.ts';
 import { ownIdentity } from '../../../src/runtime/embedded/process-identity.ts';
 import { Partition } from '../../../src/runtime/embedded/store/partition.ts';
-import { CALCULATOR, fleetOf, git, repository } from '../../features/run/repositories.ts';
+import { CALCULATOR, fleetOf, git, repository } from '../../features/runs/repositories.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const onStep = (): void => {};

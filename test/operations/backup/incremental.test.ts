@@ -15,7 +15,7 @@ import { cli, expectVerified, filesWith, shop, SOURCE, Tell, visit } from '../..
 import { joined, Switch, Vote } from '../../features/fleet/mesh/meshes.ts';
 import { embeddedPlace } from '../../features/fleet/places.ts';
 import { newHome, opened, up } from '../../features/fleet/running-fleets.ts';
-import { CALCULATOR, git, repository } from '../../features/run/repositories.ts';
+import { CALCULATOR, git, repository } from '../../features/runs/repositories.ts';
 import { scratchProject } from '../../manual/examples.ts';
 import { Job, scene, team } from '../coding/scene.ts';
 

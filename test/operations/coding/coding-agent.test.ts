@@ -9,8 +9,8 @@ import { Deployments } from '../../../src/operations/index.ts';
 import { readSpending } from '../../../src/operations/spending.ts';
 import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';
 import { opened } from '../../features/fleet/running-fleets.ts';
-import { runInProcess } from '../../features/run/process.ts';
-import { git } from '../../features/run/repositories.ts';
+import { runInProcess } from '../../features/runs/process.ts';
+import { git } from '../../features/runs/repositories.ts';
 import { isRunning, Job, scene, team } from './scene.ts';
 import { FROM_SOURCE } from '../../support/cli.ts';
 

@@ -3,7 +3,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { opened } from '../../features/fleet/running-fleets.ts';
-import { git } from '../../features/run/repositories.ts';
+import { git } from '../../features/runs/repositories.ts';
 import { scene, team } from './scene.ts';
 
 const TASK = { task: 't1', title: 'Add a word', text: 'USE alpha', branch: 'work' };

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';
 import { Remote } from '../../../src/operations/coding/remote.ts';
 import { opened } from '../../features/fleet/running-fleets.ts';
-import { git } from '../../features/run/repositories.ts';
+import { git } from '../../features/runs/repositories.ts';
 import { scene, team } from './scene.ts';
 
 const TASK = { task: 't1', title: 'Add a word', text: 'USE alpha', branch: 'work', isSupervised: true };

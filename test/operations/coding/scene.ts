@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { agent, codingAgent, defineContract, fleet, Type } from 'skein';
-import { git, repository } from '../../features/run/repositories.ts';
+import { git, repository } from '../../features/runs/repositories.ts';
 
 /** Obeys the last line `USE word` of its prompt, and otherwise asks. While the file `gate` exists, it waits. */
 const SCRIPT = `

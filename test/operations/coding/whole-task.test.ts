@@ -13,9 +13,9 @@ import {
   scripted,
   TASK,
   testOf,
-} from '../../features/run/evidence/project.ts';
-import { skein } from '../../features/run/process.ts';
-import { git } from '../../features/run/repositories.ts';
+} from '../../features/runs/evidence/project.ts';
+import { skein } from '../../features/runs/process.ts';
+import { git } from '../../features/runs/repositories.ts';
 import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';
 import { team } from './scene.ts';
 

@@ -3,7 +3,7 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { openRuns } from '../../../src/entry/runs.ts';
 import { opened } from '../../features/fleet/running-fleets.ts';
-import { git } from '../../features/run/repositories.ts';
+import { git } from '../../features/runs/repositories.ts';
 import { scene, team } from './scene.ts';
 
 const TASK = { task: 't1', title: 'Add a word', text: 'USE alpha', branch: 'work', isSupervised: true };

@@ -15,15 +15,15 @@ import {
   type Outcome,
   type RunView,
 } from '../../../src/entry/index.ts';
-import { viewFromRecords } from '../../../src/features/run/projection.ts';
-import { ledgerDiscrepancies, verifyRun } from '../../../src/features/run/history/verify-records.ts';
+import { viewFromRecords } from '../../../src/features/runs/projection.ts';
+import { ledgerDiscrepancies, verifyRun } from '../../../src/features/runs/history/verify-records.ts';
 import { hex, type Id } from '../../../src/core/kernel/index.ts';
 import type { RecordWrite, Actor } from '../../../src/core/ports/index.ts';
 import { defineContract, KeyChain, succeedKey, Type } from '../../../src/core/protocol/index.ts';
 import { openCrypto, openSeed, readWithEntries } from '../../../src/runtime/embedded/index.ts';
 import { readProcessIdentity } from '../../../src/runtime/embedded/process-identity.ts';
-import { runInProcess } from '../../features/run/process.ts';
-import { fleetOf, git, repository, request, runToEnd, shell } from '../../features/run/repositories.ts';
+import { runInProcess } from '../../features/runs/process.ts';
+import { fleetOf, git, repository, request, runToEnd, shell } from '../../features/runs/repositories.ts';
 
 const FILES = { 'sum.js': '// teh sum\n', 'check.sh': 'grep -q . sum.js\n', 'skein.yaml': 'checks: ["sh check.sh"]\n' };
 

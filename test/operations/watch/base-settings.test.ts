@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { BaseSettings } from '../../../src/operations/watch/base-settings.ts';
-import { git, repository } from '../../features/run/repositories.ts';
+import { git, repository } from '../../features/runs/repositories.ts';
 
 const naming = (person) => `watch: { people: [${person}] }\n`;
 

@@ -2,8 +2,8 @@
  * A forge and its tickets in memory. It enforces none of its required checks, so only Skein's own rules prevent a bad merge. Its
  * pull requests may lag behind their branches.
  */
-import { withBaseResults } from '../../../src/features/forges/base-checks.ts';
-import { markRequired } from '../../../src/features/forges/checks.ts';
+import { withBaseResults } from '../../../src/features/runs/forges/base-checks.ts';
+import { markRequired } from '../../../src/features/runs/forges/checks.ts';
 import { ticketBranch } from '../../../src/operations/watch/observation.ts';
 import { Commits } from './commits.ts';
 

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { fleetOf, repository } from '../../features/run/repositories.ts';
+import { fleetOf, repository } from '../../features/runs/repositories.ts';
 
 it('a halt drill times and records each step without affecting any run', async ({ annotate }) => {
   await annotate('starts two wardens and four programs');

@@ -6,8 +6,8 @@ import type { Runs, RunView } from '../../../src/entry/index.ts';
 import { openHome } from '../../../src/platform/halt/halts.ts';
 import { HaltRegister, repositoryPlaces } from '../../../src/runtime/embedded/index.ts';
 import type { RunSummary } from '../../../src/surfaces/shared/schema.ts';
-import { runInProcess } from '../../features/run/process.ts';
-import { fleetOf, git, repository, request, shell } from '../../features/run/repositories.ts';
+import { runInProcess } from '../../features/runs/process.ts';
+import { fleetOf, git, repository, request, shell } from '../../features/runs/repositories.ts';
 import { until } from '../../support/poll.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 

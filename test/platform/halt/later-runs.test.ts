@@ -1,7 +1,7 @@
 /** A lifted halt has stages for the work that it stopped, and for nothing else. */
 import { expect, it } from 'vitest';
-import { unfinishedSince } from '../../../src/features/run/core/index.ts';
-import { fleetOf, repository, request, runToEnd, shell } from '../../features/run/repositories.ts';
+import { unfinishedSince } from '../../../src/features/runs/core/index.ts';
+import { fleetOf, repository, request, runToEnd, shell } from '../../features/runs/repositories.ts';
 
 const FILES = { 'skein.yaml': 'checks: ["test -f skein.yaml"]\n' };
 /** During a staged resume, its failure halts the run again. */

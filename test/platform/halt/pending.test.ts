@@ -3,7 +3,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { expect, it } from 'vitest';
 import { Halts } from '../../../src/platform/halt/halts.ts';
 import { repositoryPlaces, watchHalts } from '../../../src/runtime/embedded/index.ts';
-import { unicodeDirectory } from '../../features/run/repository/support.ts';
+import { unicodeDirectory } from '../../features/runs/repository/support.ts';
 import { until } from '../../support/poll.ts';
 
 it('a halt that cannot be recorded still stops all work, and is recorded once there is disk space', async () => {

@@ -11,8 +11,8 @@ import { operatorKey } from '../../../src/platform/halt/halts.ts';
 import { registerCheck } from '../../../src/platform/halt/running-checks.ts';
 import { HaltRegister, repositoryPlaces } from '../../../src/runtime/embedded/index.ts';
 import { opened } from '../../features/fleet/running-fleets.ts';
-import { runInProcess } from '../../features/run/process.ts';
-import { fleetOf, git, repository, request, shell } from '../../features/run/repositories.ts';
+import { runInProcess } from '../../features/runs/process.ts';
+import { fleetOf, git, repository, request, shell } from '../../features/runs/repositories.ts';
 import { until } from '../../support/poll.ts';
 
 const HALT = { scope: 'global', level: 'HALTED', reason: 'a test', key: null };

@@ -98,7 +98,7 @@ describe.skipIf(!hasOpenssl || spawnSync('unshare', [...ISOLATED, 'true']).statu
       await annotate('loads the AI SDK');
       const job = { prompt: 'Hello', prefix: '', key: '', budget: null, timeoutMs: 40_000, checks: [], project: cwd };
       const flags = 'openai-compatible/any --base-url https://out.invalid/api --steps 1 --tokens 100000'.split(' ');
-      const agent = [...NODE, `${SOURCE}/shared/agents/model/main.ts`, ...flags];
+      const agent = [...NODE, `${SOURCE}/features/runs/agents/io/model/main.ts`, ...flags];
       const { served } = run(['sh', '-c', 'echo "$0" | "$@"', JSON.stringify(job), ...agent]);
       expect(served).toContain('out.invalid/api/chat/completions');
     });

@@ -1,10 +1,10 @@
 /** A host in a process of its own, so that a test can choose its user, home and back end. It runs programs as a run's activities do. */
 import { join } from 'node:path';
-import { confiner } from '../../../src/features/run/workspace/confinement.ts';
-import type { work } from '../../../src/core/contracts/index.ts';
+import { confiner } from '../../../src/features/runs/workspace/confinement.ts';
+import type { work } from '../../../src/features/runs/contracts/index.ts';
 import type { ActivityIo } from '../../../src/runtime/embedded/activity.ts';
-import { seedingCaches } from '../../../src/shared/workspace/environment/build-caches.ts';
-import { childEnv } from '../../../src/shared/workspace/environment/env.ts';
+import { seedingCaches } from '../../../src/features/runs/workspace/io/environment/build-caches.ts';
+import { childEnv } from '../../../src/features/runs/workspace/io/environment/env.ts';
 import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';
 import { connectSupervisor } from '../../../src/runtime/embedded/supervisor/client.ts';
 import type { ConfinementOptions } from './confined-machine.ts';

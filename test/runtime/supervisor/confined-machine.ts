@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { work } from '../../../src/core/contracts/index.ts';
+import type { work } from '../../../src/features/runs/contracts/index.ts';
 import type { ExecOptions, Sandbox } from '../../../src/runtime/embedded/exec.ts';
 import { removeAll } from '../../../src/runtime/embedded/paths.ts';
 import { hasLayers } from '../../../src/runtime/embedded/supervisor/sandbox.ts';

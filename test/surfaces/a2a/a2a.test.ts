@@ -5,7 +5,7 @@ import { type Message, TaskState, type Task } from '@a2a-js/sdk';
 import { type Client, ClientFactory, ClientFactoryOptions, JsonRpcTransportFactory } from '@a2a-js/sdk/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RunSummary } from '../../../src/surfaces/shared/schema.ts';
-import { git, repository } from '../../features/run/repositories.ts';
+import { git, repository } from '../../features/runs/repositories.ts';
 import { BIN } from '../../support/cli.ts';
 import { until } from '../../support/poll.ts';
 

@@ -8,8 +8,8 @@ import { agent as defineAgent, defineContract, fleet, Type } from '../../../src/
 import { meshStatusDocument } from '../../../src/surfaces/mcp/mesh-status.ts';
 import { ProblemDocument, RunSummary } from '../../../src/surfaces/shared/index.ts';
 import { opened } from '../../features/fleet/running-fleets.ts';
-import { CALCULATOR as TESTED, git, repository } from '../../features/run/repositories.ts';
-import { runInProcess } from '../../features/run/process.ts';
+import { CALCULATOR as TESTED, git, repository } from '../../features/runs/repositories.ts';
+import { runInProcess } from '../../features/runs/process.ts';
 import { snapshotUserFiles, call, environment, type CommandResult, tool, write } from '../../packed/skein.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { fleetOf, skein as inTerminal, spec, task, view } from './fake.ts';

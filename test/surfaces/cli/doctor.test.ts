@@ -10,7 +10,7 @@ import { main, processSurface } from '../../../src/surfaces/cli/index.ts';
 import { SCHEMAS, type Surface } from '../../../src/surfaces/shared/index.ts';
 import { SqliteStore } from '../../../src/runtime/embedded/index.ts';
 import type { DoctorDocument } from '../../../src/surfaces/shared/schema.ts';
-import { CALCULATOR, HAS_FULL_SANDBOX, repository } from '../../features/run/repositories.ts';
+import { CALCULATOR, HAS_FULL_SANDBOX, repository } from '../../features/runs/repositories.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const PROJECT = { ...CALCULATOR, 'skein.yaml': `sandbox: { enabled: ${HAS_FULL_SANDBOX} }\n` };

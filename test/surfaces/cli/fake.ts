@@ -1,6 +1,6 @@
 /** A surface and runs in memory, so that everything a person sees can be looked at without a repository. */
 import type { Runs, LiveRun, Outcome, Prepared, RunReading, RunRequest, RunRow, RunView } from '../../../src/entry/index.ts';
-import { work } from '../../../src/core/contracts/index.ts';
+import { work } from '../../../src/features/runs/contracts/index.ts';
 import { main } from '../../../src/surfaces/cli/index.ts';
 import type { Surface, Terminal } from '../../../src/surfaces/shared/index.ts';
 

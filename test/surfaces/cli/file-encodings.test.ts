@@ -2,9 +2,9 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { skeinFile } from '../../../src/features/run/config/read.ts';
-import { readSpec } from '../../../src/features/run/tasks/drafting/files.ts';
-import { readTasks } from '../../../src/features/run/tasks/read-tasks.ts';
+import { skeinFile } from '../../../src/features/runs/config/read.ts';
+import { readSpec } from '../../../src/features/runs/tasks/drafting/files.ts';
+import { readTasks } from '../../../src/features/runs/tasks/read-tasks.ts';
 import { readPolicySources } from '../../../src/runtime/embedded/policy/files.ts';
 import { readSetting } from '../../../src/surfaces/http/access/transport.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';

@@ -5,12 +5,12 @@ import { Check } from 'typebox/value';
 import { describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { openRuns } from '../../../src/entry/index.ts';
-import { configuredJobs } from '../../../src/features/run/config/index.ts';
+import { configuredJobs } from '../../../src/features/runs/config/index.ts';
 import { detectSandbox } from '../../../src/runtime/embedded/index.ts';
 import { skeinYaml } from '../../../src/surfaces/cli/config/skein-yaml.ts';
 import { main, processSurface } from '../../../src/surfaces/cli/index.ts';
 import { SCHEMAS } from '../../../src/surfaces/shared/index.ts';
-import { CALCULATOR, repository, request } from '../../features/run/repositories.ts';
+import { CALCULATOR, repository, request } from '../../features/runs/repositories.ts';
 
 const isIsolated = (await detectSandbox()).mode === 'full';
 

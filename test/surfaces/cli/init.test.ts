@@ -6,9 +6,9 @@ import { Check } from 'typebox/value';
 import { openRuns } from '../../../src/entry/index.ts';
 import { main, processSurface } from '../../../src/surfaces/cli/index.ts';
 import { SCHEMAS, type Surface } from '../../../src/surfaces/shared/index.ts';
-import { runInProcess } from '../../features/run/process.ts';
+import { runInProcess } from '../../features/runs/process.ts';
 import { scratchProject } from '../../manual/examples.ts';
-import { CALCULATOR, git, repository } from '../../features/run/repositories.ts';
+import { CALCULATOR, git, repository } from '../../features/runs/repositories.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 async function skein(cwd: string, ...args: string[]): Promise<{ code: number; out: string; document: Record<string, unknown> }> {

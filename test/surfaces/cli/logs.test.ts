@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import type { RunView } from '../../../src/entry/index.ts';
-import { keepTranscript, RunTranscripts, takeTranscript } from '../../../src/features/run/history/transcripts.ts';
-import type { work } from '../../../src/core/contracts/index.ts';
-import { type TranscriptEntry, transcriptPath } from '../../../src/shared/agents/transcript/events.ts';
-import { TranscriptWriter } from '../../../src/shared/agents/transcript/writer.ts';
+import { keepTranscript, RunTranscripts, takeTranscript } from '../../../src/features/runs/history/transcripts.ts';
+import type { work } from '../../../src/features/runs/contracts/index.ts';
+import { type TranscriptEntry, transcriptPath } from '../../../src/features/runs/agents/io/transcript/events.ts';
+import { TranscriptWriter } from '../../../src/features/runs/agents/io/transcript/writer.ts';
 import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';
 import { ActivityWatch } from '../../../src/surfaces/shared/agent-activity.ts';
 import { eventsBetween, withSteps } from '../../../src/surfaces/cli/run/events.ts';

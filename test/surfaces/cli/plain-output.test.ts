@@ -9,8 +9,8 @@ import { shard } from '../../../src/entry/shards.ts';
 import { newsBetween } from '../../../src/surfaces/cli/run/progress.ts';
 import { runCli } from '../../features/fleet/places.ts';
 import { documentOf, newHome, opened } from '../../features/fleet/running-fleets.ts';
-import { modelServer } from '../../features/llm/model-server.ts';
-import { aiModel } from '../../features/llm/sdks.ts';
+import { modelServer } from '../../features/fleet/llm/model-server.ts';
+import { aiModel } from '../../features/fleet/llm/sdks.ts';
 import { scratchProject } from '../../manual/examples.ts';
 import { projectWithAgent } from '../../manual/run-project.ts';
 

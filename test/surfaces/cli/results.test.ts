@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { pullRequestText } from '../../../src/features/run/delivery/pull-request-text.ts';
+import { pullRequestText } from '../../../src/features/runs/delivery/pull-request-text.ts';
 import { eventsBetween } from '../../../src/surfaces/cli/run/events.ts';
 import { taskStory } from '../../../src/surfaces/cli/run/task-story.ts';
 import { summarise, taskDocument } from '../../../src/surfaces/shared/summary.ts';

@@ -1,7 +1,7 @@
 /** The console in a real browser, with a running fleet. */
 import { request as send } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { repository } from '../../features/run/repositories.ts';
+import { repository } from '../../features/runs/repositories.ts';
 import { type Api, startApi } from '../http/fixture.ts';
 import { shop } from '../http/shop.ts';
 import { type ConsolePage, noChromium, openConsole } from './harness.ts';

@@ -1,7 +1,7 @@
 // What the console shows when an action fails, and what it stops showing when data is erased.
 import { expect, it, onTestFinished } from 'vitest';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/entry/index.ts';
-import { repository } from '../../features/run/repositories.ts';
+import { repository } from '../../features/runs/repositories.ts';
 import { startApi } from '../http/fixture.ts';
 import { noChromium, openConsole } from './harness.ts';
 

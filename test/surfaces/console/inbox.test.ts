@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import supportDesk from '../../../examples/support-desk/fleet.ts';
 import { agent, defineContract, fleet, Type } from '../../../src/entry/index.ts';
-import { repository, request, runToEnd, shell } from '../../features/run/repositories.ts';
+import { repository, request, runToEnd, shell } from '../../features/runs/repositories.ts';
 import { startApi } from '../http/fixture.ts';
 import { disputedMemory, holdToHalt, itemsOf, MARKUP, Order, till } from '../http/inbox-fixture.ts';
 import { noChromium, openConsole } from './harness.ts';

@@ -1,9 +1,9 @@
 // A small shop: a repository with scripted coding agents, and a support fleet with a mock model and two customers.
 import { agent, defineContract, fleet, NonRetryableError, Type } from 'skein/fleet';
-import { modelServer } from '../../features/llm/model-server.ts';
-import { SDKS } from '../../features/llm/sdks.ts';
-import { FIX, INCOMPLETE_FIX, OWN_TEST, project, REPRODUCTION, write } from '../../features/run/evidence/project.ts';
-import { request, runToEnd, shell } from '../../features/run/repositories.ts';
+import { modelServer } from '../../features/fleet/llm/model-server.ts';
+import { SDKS } from '../../features/fleet/llm/sdks.ts';
+import { FIX, INCOMPLETE_FIX, OWN_TEST, project, REPRODUCTION, write } from '../../features/runs/evidence/project.ts';
+import { request, runToEnd, shell } from '../../features/runs/repositories.ts';
 import { startApi } from '../http/fixture.ts';
 import { startScene } from '../http/runs-start-fixture.ts';
 

@@ -1,7 +1,7 @@
 // A ready task that conflicts with the user's branch is landed from its page.
 import { expect, it } from 'vitest';
-import { commit } from '../../features/run/moving-main.ts';
-import { entry, overlapping, TIMEOUT } from '../../features/run/overlapping-tasks.ts';
+import { commit } from '../../features/runs/moving-main.ts';
+import { entry, overlapping, TIMEOUT } from '../../features/runs/overlapping-tasks.ts';
 import { startApi } from '../http/fixture.ts';
 import { noChromium, openConsole } from './harness.ts';
 

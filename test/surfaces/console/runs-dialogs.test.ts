@@ -1,6 +1,6 @@
 // One task from its draft to its review: each dialog does what it says, and nothing typed is lost. The tests build on each other.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { repository } from '../../features/run/repositories.ts';
+import { repository } from '../../features/runs/repositories.ts';
 import { startApi } from '../http/fixture.ts';
 import { startScene } from '../http/runs-start-fixture.ts';
 import { noChromium, openConsole } from './harness.ts';

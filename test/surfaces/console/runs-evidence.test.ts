@@ -12,8 +12,8 @@ import {
   scripted,
   run,
   testOf,
-} from '../../features/run/evidence/project.ts';
-import { git, repository, request, runToEnd, shell } from '../../features/run/repositories.ts';
+} from '../../features/runs/evidence/project.ts';
+import { git, repository, request, runToEnd, shell } from '../../features/runs/repositories.ts';
 import { startApi } from '../http/fixture.ts';
 import { noChromium, openConsole } from './harness.ts';
 

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { dailyProject } from '../../features/run/daily-project.ts';
+import { dailyProject } from '../../features/runs/daily-project.ts';
 import { startApi } from '../http/fixture.ts';
 import { noChromium, openConsole } from './harness.ts';
 

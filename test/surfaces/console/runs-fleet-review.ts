@@ -1,7 +1,7 @@
 // A review of a fleet's coding task, from a console that does not have its repository. It is the same embedded and in a cluster.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { expect } from 'vitest';
-import { git } from '../../features/run/repositories.ts';
+import { git } from '../../features/runs/repositories.ts';
 import { Job, scene } from '../../operations/coding/scene.ts';
 
 /** Its agent also writes a file that holds the change for review. */

@@ -1,7 +1,7 @@
 // The Land dialog shows the server's plan, and lands nothing else.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { project } from '../../features/run/moving-main.ts';
-import { git } from '../../features/run/repositories.ts';
+import { project } from '../../features/runs/moving-main.ts';
+import { git } from '../../features/runs/repositories.ts';
 import { startApi } from '../http/fixture.ts';
 import { noChromium, openConsole } from './harness.ts';
 

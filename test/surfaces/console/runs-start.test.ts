@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { rememberRuns } from '../../../src/features/run/history/run-memory.ts';
+import { rememberRuns } from '../../../src/features/runs/history/run-memory.ts';
 import { openMemory } from '../../../src/entry/index.ts';
 import { scratchProject } from '../../manual/examples.ts';
 import { ask } from '../http/access-fixture.ts';
@@ -133,7 +133,7 @@ it.skipIf(noChromium)(
   'with Chromium, only the local user who started the console can run an installed agent CLI that skein.yaml does not list',
   { timeout: 400_000 },
   async () => {
-    const stream = readFileSync(new URL('../../../src/shared/agents/recordings/claude.jsonl', import.meta.url), 'utf8');
+    const stream = readFileSync(new URL('../../../src/features/runs/agents/io/recordings/claude.jsonl', import.meta.url), 'utf8');
     const project = scratchProject({
       git: true,
       files: { Makefile: 'test:\n\ttrue\n', 'tools/claude': `#!/bin/sh\necho fixed > parser.txt\ncat <<'END'\n${stream}END\n` },

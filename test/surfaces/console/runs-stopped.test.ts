@@ -1,6 +1,6 @@
 // A run that has stopped at its cost limit is resumed from the inbox, and its dismissed task is not counted as ready.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { dailyProject } from '../../features/run/daily-project.ts';
+import { dailyProject } from '../../features/runs/daily-project.ts';
 import { startApi } from '../http/fixture.ts';
 import { noChromium, openConsole } from './harness.ts';
 

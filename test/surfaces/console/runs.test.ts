@@ -1,6 +1,6 @@
 // Reviews and lands a live run in the console. The tests build on each other.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { git } from '../../features/run/repositories.ts';
+import { git } from '../../features/runs/repositories.ts';
 import { MARKUP, SECRET, startRun, WAIT } from '../http/runs-fixture.ts';
 import { type ConsolePage, noChromium, openConsole } from './harness.ts';
 

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { expect, it, onTestFinished } from 'vitest';
-import { SDKS } from '../../features/llm/sdks.ts';
+import { SDKS } from '../../features/fleet/llm/sdks.ts';
 import { until } from '../../support/poll.ts';
 import { chatDesk, Order } from '../http/chat-desk.ts';
 import { startApi } from '../http/fixture.ts';

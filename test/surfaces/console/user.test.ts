@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { runCli } from '../../features/fleet/places.ts';
-import { SDKS } from '../../features/llm/sdks.ts';
+import { SDKS } from '../../features/fleet/llm/sdks.ts';
 import { chatDesk, Order, Recall } from '../http/chat-desk.ts';
 import { startApi } from '../http/fixture.ts';
 import { MARKUP } from '../http/fleets-desk.ts';

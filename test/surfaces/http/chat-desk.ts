@@ -1,6 +1,6 @@
 // A support chat with memory and a tool that needs approval, and an agent that takes orders.
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
-import { modelServer, shop } from '../../features/llm/model-server.ts';
+import { modelServer, shop } from '../../features/fleet/llm/model-server.ts';
 
 export const Order = defineContract('order', Type.Object({ from: Type.String(), contact: Type.Unknown() }), { user: 'from' });
 const Forward = defineContract('forward', Type.Object({ copy: Type.Unknown() }));

@@ -2,12 +2,12 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { Deliveries } from '../../../src/features/run/delivery/deliveries.ts';
-import { newAttempt, newTask } from '../../../src/features/run/core/records.ts';
-import { completionLabel, completionText } from '../../../src/core/protocol/runs/completion.ts';
+import { Deliveries } from '../../../src/features/runs/delivery/deliveries.ts';
+import { newAttempt, newTask } from '../../../src/features/runs/core/records.ts';
+import { completionLabel, completionText } from '../../../src/features/runs/contracts/completion.ts';
 import { describeCandidates } from '../../../src/surfaces/http/routes/runs/runs-candidates.ts';
 import { attemptLabel, taskLabel } from '../../../src/surfaces/shared/task-evidence.ts';
-import { git, repository, request, runToEnd, shell } from '../../features/run/repositories.ts';
+import { git, repository, request, runToEnd, shell } from '../../features/runs/repositories.ts';
 import { startApi } from './fixture.ts';
 import { WAIT } from './runs-fixture.ts';
 

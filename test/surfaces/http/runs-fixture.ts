@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect } from 'vitest';
-import { fleetOf, git, repository, request, shell } from '../../features/run/repositories.ts';
+import { fleetOf, git, repository, request, shell } from '../../features/runs/repositories.ts';
 import { startApi } from './fixture.ts';
 
 export const MARKUP = '<img src=x onerror=alert(1)>';

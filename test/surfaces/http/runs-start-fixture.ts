@@ -2,11 +2,11 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { taskDirectory } from '../../../src/shared/workspace/index.ts';
+import { taskDirectory } from '../../../src/features/runs/workspace/io/index.ts';
 import { readHostFile } from '../../../src/runtime/embedded/control/host-file.ts';
 import { isAlive } from '../../../src/runtime/embedded/index.ts';
 import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';
-import { fleetOf, git, repository } from '../../features/run/repositories.ts';
+import { fleetOf, git, repository } from '../../features/runs/repositories.ts';
 import { WAIT } from './runs-fixture.ts';
 
 // A task that starts with "Slow" waits twice for the test, which creates the ignored files `step.1` and `step.2` in its clone.

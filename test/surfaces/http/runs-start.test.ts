@@ -5,7 +5,7 @@ import { appendFileSync, existsSync, mkdirSync, rmSync, symlinkSync, writeFileSy
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { cliArguments } from '../../../src/surfaces/shared/calls.ts';
-import { git } from '../../features/run/repositories.ts';
+import { git } from '../../features/runs/repositories.ts';
 import { type Api, startApi } from './fixture.ts';
 import { SECRET, WAIT } from './runs-fixture.ts';
 import { CONFIG, startScene } from './runs-start-fixture.ts';

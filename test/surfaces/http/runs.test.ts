@@ -1,11 +1,11 @@
 // The routes for runs, through the life of one real run. The tests build on each other.
 import { DatabaseSync } from 'node:sqlite';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { changedFiles, filePatch } from '../../../src/features/run/index.ts';
+import { changedFiles, filePatch } from '../../../src/features/runs/index.ts';
 import { agent, defineContract, fleet, openRuns, Type } from '../../../src/entry/index.ts';
 import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';
-import { runInProcess } from '../../features/run/process.ts';
-import { git, repository } from '../../features/run/repositories.ts';
+import { runInProcess } from '../../features/runs/process.ts';
+import { git, repository } from '../../features/runs/repositories.ts';
 import { scene, team } from '../../operations/coding/scene.ts';
 import { type Api, startApi } from './fixture.ts';
 import { MARKUP, SECRET, startRun, WAIT } from './runs-fixture.ts';

@@ -4,7 +4,7 @@ import { agent, defineContract, fleet, Type } from 'skein/fleet';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { readConversation } from '../../../src/features/fleet/index.ts';
 import { hasCluster, useCluster } from '../../cluster/cluster.ts';
-import { SDKS } from '../../features/llm/sdks.ts';
+import { SDKS } from '../../features/fleet/llm/sdks.ts';
 import { command } from '../../features/memory/commands.ts';
 import { chatDesk, Order, Recall } from './chat-desk.ts';
 import { startApi, withKey } from './fixture.ts';

@@ -8,7 +8,7 @@ import { createClient } from '../../../src/entry/client.ts';
 import { FleetConnection } from '../../../src/features/fleet/client/connection.ts';
 import { connectFleet, fleetProbes, openDatabase, partitionDirectory } from '../../../src/features/fleet/index.ts';
 import { UserTokens } from '../../../src/features/fleet/users/tokens.ts';
-import { chatContract } from '../../../src/features/llm/chat/message.ts';
+import { chatContract } from '../../../src/features/fleet/llm/chat/message.ts';
 import { agent, fleet } from '../../../src/entry/fleet.ts';
 import { Deployments } from '../../../src/operations/index.ts';
 import { serveA2a } from '../../../src/surfaces/a2a/index.ts';

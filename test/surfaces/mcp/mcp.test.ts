@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { Client } from '@modelcontextprotocol/client';
 import { StdioClientTransport } from '@modelcontextprotocol/client/stdio';
 import { afterAll, describe, expect, it } from 'vitest';
-import { git, repository } from '../../features/run/repositories.ts';
+import { git, repository } from '../../features/runs/repositories.ts';
 import { BIN } from '../../support/cli.ts';
 
 const top = repository('mcp', { 'sum.js': 'sum("teh");\n', 'skein.yaml': 'checks: ["grep -q sum sum.js"]\n' });

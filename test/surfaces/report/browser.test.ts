@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { dailyProject } from '../../features/run/daily-project.ts';
+import { dailyProject } from '../../features/runs/daily-project.ts';
 import { noChromium, openConsole } from '../console/harness.ts';
 
 const MARKUP = `"></script><script>globalThis.owned=1</script><img src=x onerror="owned=1"></title></style><!--`;

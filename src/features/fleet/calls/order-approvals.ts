@@ -3,7 +3,7 @@
  * only then has the message passed every rule, trim and person. A message that waits or is denied therefore never has one.
  */
 import { createHash, createPrivateKey, createPublicKey, type KeyObject, sign, verify } from 'node:crypto';
-import { trading } from '../../../core/contracts/index.ts';
+import { trading } from '../contracts/index.ts';
 import {
   canonicalJson,
   checkArgument,

@@ -3,7 +3,7 @@
  * quarantine of a name with a key is stored in the registry, so that it holds on every node.
  */
 import { errorMessage } from '../../../core/kernel/index.ts';
-import type { CoordinatorInput, Quarantine } from '../../mesh/core/index.ts';
+import type { CoordinatorInput, Quarantine } from '../mesh/core/index.ts';
 import type { MeshAccounts } from '../mesh/accounts.ts';
 import type { KeyRegistry } from './registry.ts';
 import type { SignedStatement } from './statement.ts';

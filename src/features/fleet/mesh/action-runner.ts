@@ -10,7 +10,7 @@ import { truncateAfter } from '../../../core/kernel/truncate.ts';
 import { CancelledError, checkArgument, is, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { ActionContext, ActionHandlers } from '../engine/definition/actions.ts';
-import type { ConflictType, HostEffect, HostInput, HostOperation } from '../../mesh/core/index.ts';
+import type { ConflictType, HostEffect, HostInput, HostOperation } from './core/index.ts';
 import type { MeshClock } from './alarm.ts';
 import { aConflictType } from './members/member-lines.ts';
 import { forEachWithin } from './spin-limit.ts';

@@ -7,7 +7,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import type { Acting } from '../engine/definition/actions.ts';
-import { type HostEffect, type HostInput, MemberHost } from '../../mesh/core/index.ts';
+import { type HostEffect, type HostInput, MemberHost } from './core/index.ts';
 import { Driver } from './driver.ts';
 import { AGENT_LABEL } from './members/member-info.ts';
 import { ActionRunner } from './action-runner.ts';

@@ -7,7 +7,7 @@ import { checkArgument, checkOptions, is } from '../../../core/kernel/index.ts';
 import { type Contract, userKey } from '../../../core/protocol/index.ts';
 import { anAction } from '../engine/definition/member-rules.ts';
 import { acceptPayload } from '../engine/storage/payloads.ts';
-import type { ActRequest, MeshHealth } from '../../mesh/core/index.ts';
+import type { ActRequest, MeshHealth } from './core/index.ts';
 import { unlessAborted } from '../client/abort.ts';
 import { ACT_RULES, CASCADE_RULES, checkCombination, findAway, someNames, type VerbTransport } from './requests.ts';
 import { findNewActOption } from './require-upgrade.ts';

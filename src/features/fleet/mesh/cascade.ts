@@ -7,8 +7,8 @@
  */
 import { randomUUID } from 'node:crypto';
 import { InvalidOptionError, SkeinError } from '../../../core/kernel/index.ts';
-import type { ActRequest, MemberScope } from '../../mesh/core/index.ts';
-import { amountToCount } from '../../mesh/gather/tally.ts';
+import type { ActRequest, MemberScope } from './core/index.ts';
+import { amountToCount } from './gather/tally.ts';
 import { declaredClass } from './members/declared-class.ts';
 import { pickScope } from './requests.ts';
 import type { ActOptions, ActResult, CascadeOptions, CascadePhase, CascadeResult, MemberSelector, MeshMember } from './types.ts';

@@ -6,8 +6,8 @@
 import { randomUUID } from 'node:crypto';
 import { errorMessage } from '../../../core/kernel/index.ts';
 import { backoffMs } from '../../../core/structures/retry.ts';
-import type { ActRequest, Coordinator } from '../../mesh/core/index.ts';
-import type { Member } from '../../mesh/core/members/roster.ts';
+import type { ActRequest, Coordinator } from './core/index.ts';
+import type { Member } from './core/members/roster.ts';
 import { operationCaller } from '../names.ts';
 import type { MeshAccounts } from './accounts.ts';
 import type { CurrentValue, CurrentValues } from './current-values.ts';

@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
 import type { Telemetry } from '../../../core/ports/index.ts';
-import type { ActRequest, MemberConflict, MeshHealth } from '../../mesh/core/index.ts';
+import type { ActRequest, MemberConflict, MeshHealth } from './core/index.ts';
 import type { MeshAccounts } from './accounts.ts';
 import type { Sector } from './sector.ts';
 import type { ActResult } from './types.ts';

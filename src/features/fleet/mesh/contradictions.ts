@@ -1,8 +1,8 @@
 /** Quarantines the members of one node that keep contradicting their peers. That is a critical conflict, which only a person ends. */
 import { canonicalJson, errorMessage, sha256Hex } from '../../../core/kernel/index.ts';
 import type { GatherRequest } from '../../../platform/gather-types.ts';
-import type { MemberConflict } from '../../mesh/core/index.ts';
-import { Suspicions } from '../../mesh/gather/dissent.ts';
+import type { MemberConflict } from './core/index.ts';
+import { Suspicions } from './gather/dissent.ts';
 import { type ConflictNode, recordConflicts } from './conflict-records.ts';
 
 const CRITICAL_PRIORITY = 4;

@@ -5,7 +5,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { type Json, sha256Hex, SkeinError, sortedJson } from '../../../core/kernel/index.ts';
-import type { ActRequest, CurrentValueInfo, MemberScope, OperationRecords } from '../../mesh/core/index.ts';
+import type { ActRequest, CurrentValueInfo, MemberScope, OperationRecords } from './core/index.ts';
 import { AGENT_LABEL } from './members/member-info.ts';
 import { pickScope } from './requests.ts';
 

@@ -2,7 +2,7 @@
  * Runs one of the mesh's deterministic state machines in real time. It polls the machine for effects once after each burst of
  * inputs, and at the machine's next deadline.
  */
-import type { Machine } from '../../mesh/core/index.ts';
+import type { Machine } from './core/index.ts';
 import { Alarm, type MeshClock } from './alarm.ts';
 
 export class Driver<Input, Effect> {

@@ -13,7 +13,7 @@ import type { Agent, AgentContext } from '../engine/index.ts';
 import { agent, NonRetryableError } from '../engine/definition/agent.ts';
 import { runServices } from '../engine/execution/context-services.ts';
 import { acceptPayload } from '../engine/storage/payloads.ts';
-import { GATHER_RULES } from '../../mesh/gather/options.ts';
+import { GATHER_RULES } from './gather/gather-options.ts';
 import type { ExternalResult } from '../keys/external-result.ts';
 import { handlerOperationId } from '../names.ts';
 import { ACT_RULES, CASCADE_RULES } from './requests.ts';

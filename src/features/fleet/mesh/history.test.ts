@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { meshHealth } from '../../mesh/core/index.ts';
+import { meshHealth } from './core/index.ts';
 import { MeshHistory } from './history.ts';
 import { listIncidents } from './incidents.ts';
 import { dailyChecks, meshKpis } from './reports.ts';

@@ -2,7 +2,7 @@
  * Counts, by the hour, what a fleet's mesh has done in the last day. Each node counts the operations that it was asked for, and
  * the root samples the mesh's health. The counts are statistics, not evidence: a crash loses those of the last few seconds.
  */
-import type { ActRequest, ActResult, MeshHealth } from '../../mesh/core/index.ts';
+import type { ActRequest, ActResult, MeshHealth } from './core/index.ts';
 import { actionIncidents, arrivalBin, type Incident } from './incidents.ts';
 
 export const SAMPLE_MS = 10_000;

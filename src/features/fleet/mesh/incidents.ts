@@ -1,5 +1,5 @@
 /** What a fleet's mesh remembers of its failures and arrival times. It keeps members' names, and none of their texts. */
-import type { ActResult } from '../../mesh/core/index.ts';
+import type { ActResult } from './core/index.ts';
 
 export interface Incident {
   readonly at: number;

@@ -3,7 +3,7 @@
  * members, so the result's entry has only a hash of their outcomes.
  */
 import { canonicalJson, copyJson, type Json, sha256Hex } from '../../../core/kernel/index.ts';
-import type { OperationRecords } from '../../mesh/core/index.ts';
+import type { OperationRecords } from './core/index.ts';
 
 export const OPERATION_PARTS = ['begin', 'decision', 'result'] as const;
 

@@ -3,7 +3,7 @@
  * coordinates all sectors, and shared storage. An embedded fleet has no link.
  */
 import type { Json } from '../../../core/kernel/index.ts';
-import type { EnrolledSelection, Frame, OperationRecords, SectorRecord } from '../../mesh/core/index.ts';
+import type { EnrolledSelection, Frame, OperationRecords, SectorRecord } from './core/index.ts';
 import type { ValueStore } from './current-values.ts';
 
 export interface MeshLink {

@@ -22,8 +22,8 @@ import {
 } from '../../../core/kernel/index.ts';
 import type { Telemetry } from '../../../core/ports/index.ts';
 import type { Metrics } from '../../../runtime/embedded/metrics.ts';
-import type * as protocol from '../../mesh/core/index.ts';
-import { Coordinator, meshHealth } from '../../mesh/core/index.ts';
+import type * as protocol from './core/index.ts';
+import { Coordinator, meshHealth } from './core/index.ts';
 import type { KeyRegistry } from '../keys/registry.ts';
 import { SectorKeys } from '../keys/sector-keys.ts';
 import { isTokenId } from '../keys/token-ids.ts';

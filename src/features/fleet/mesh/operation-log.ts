@@ -11,7 +11,7 @@ import { hostId } from '../../../platform/host-address.ts';
 import { openHost } from '../../../platform/open-host.ts';
 import { fileBlobs } from '../../../runtime/embedded/index.ts';
 import { loadPayload, storePayload } from '../engine/storage/payloads.ts';
-import type { OperationRecords, SectorRecord } from '../../mesh/core/index.ts';
+import type { OperationRecords, SectorRecord } from './core/index.ts';
 import { OPERATION_REALM } from '../names.ts';
 import type { FleetDefinition } from '../types.ts';
 import { type KeptAction, VALUES_MAX, type ValueStore } from './current-values.ts';

@@ -1,6 +1,6 @@
 /** The KPIs and the daily check of a fleet's mesh, from its history and its present health. */
-import { LOST_MS, type MeshHealth } from '../../mesh/core/index.ts';
-import { atMost, availabilityKpi, type Kpi, outageKpi, percentKpi } from '../../mesh/kpis.ts';
+import { LOST_MS, type MeshHealth } from './core/index.ts';
+import { atMost, availabilityKpi, type Kpi, outageKpi, percentKpi } from './kpis.ts';
 import { type Counter, type History, type Hour, SAMPLE_MS } from './history.ts';
 
 /** A cluster is slow if its p95 impedance exceeds twice the median of all clusters by this much. */

@@ -2,7 +2,7 @@
 import { InvalidOptionError, is, type OptionRule, type OptionRules, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
 import type { TraceContext } from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import type { ActRequest, EnrolledSelection, MemberScope } from '../../mesh/core/index.ts';
+import type { ActRequest, EnrolledSelection, MemberScope } from './core/index.ts';
 import type { DelegateRequest } from './gather/delegation-wire.ts';
 import type { ChoosingGather } from './gather/gather-method.ts';
 import { anyLabels } from './members/member-lines.ts';

@@ -1,6 +1,6 @@
 /** Refuses, during a rolling upgrade, the requests to the mesh that a node with a lower format number would silently ignore. */
 import { SkeinError } from '../../../core/kernel/index.ts';
-import type { ActRequest } from '../../mesh/core/index.ts';
+import type { ActRequest } from './core/index.ts';
 import type { NodeInfo } from '../cluster/types.ts';
 import type { MeshRequest } from './requests.ts';
 

@@ -2,7 +2,7 @@
  * The interface of a sector, the part of the mesh that runs in one fleet process, as its member hosts use it. A member host runs
  * the coordinated actions of a group of members: the instances of an agent, or the members of a joined process.
  */
-import type { Frame, RemotePath } from '../../mesh/core/index.ts';
+import type { Frame, RemotePath } from './core/index.ts';
 import type { KeyHolder, SectorKeys } from '../keys/sector-keys.ts';
 import type { MeshClock } from './alarm.ts';
 import type { MemberGuard } from './guard.ts';

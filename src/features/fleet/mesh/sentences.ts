@@ -6,9 +6,9 @@
  * `parseSentence` or a model turns a sentence into `Call`s, each of which names a command (`tool`) and its targets.
  */
 import { SkeinError } from '../../../core/kernel/index.ts';
-import type { MeshHealth } from '../../mesh/core/index.ts';
-import type { Call, Scope } from '../../mesh/natural-language/calls.ts';
-import { LENGTH_MAX, nearestCommands, parseSentence, type Reading } from '../../mesh/natural-language/grammar.ts';
+import type { MeshHealth } from './core/index.ts';
+import type { Call, Scope } from './natural-language/calls.ts';
+import { LENGTH_MAX, nearestCommands, parseSentence, type Reading } from './natural-language/grammar.ts';
 import { selectorNames } from './cascade.ts';
 import { parseExclusion } from './routing/routing-methods.ts';
 import {

@@ -3,7 +3,7 @@
  * and erasing a user does not reach that store. Only the handler's own stored steps, which can be erased, keep the text.
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { OperationRecords } from '../../mesh/core/index.ts';
+import type { OperationRecords } from './core/index.ts';
 import { operationCaller } from '../names.ts';
 
 /** Begins the id of an action that resolves conflicts. They may come from a handler's action, so its reasons are withheld too. */

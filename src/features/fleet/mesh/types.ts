@@ -1,6 +1,6 @@
 /** The public types of a fleet's mesh: its members, and the actions that they commit at a common time. */
 import type { Contract } from '../../../core/protocol/index.ts';
-import type { MeshHealth } from '../../mesh/core/index.ts';
+import type { MeshHealth } from './core/index.ts';
 import type { GatherMethod } from './gather/gather-method.ts';
 import type { OnCall } from './routing/on-call-hours.ts';
 import type { MeshRoutingMethods } from './routing/routing-types.ts';

@@ -2,7 +2,7 @@
 import { errorMessage, SkeinError } from '../../../core/kernel/errors.ts';
 import { checkArgument, is } from '../../../core/kernel/options.ts';
 import type { ActionContext } from '../engine/definition/actions.ts';
-import type { ConflictType } from '../../mesh/core/index.ts';
+import type { ConflictType } from '../mesh/core/index.ts';
 import type { AnswerContext } from '../mesh/members/join-types.ts';
 import { operationKey } from '../mesh/operation-key.ts';
 

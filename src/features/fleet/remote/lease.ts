@@ -2,7 +2,7 @@
  * A remote member's lease, and its estimate of the node's clock. Both come from the pings of one connection, and both are kept on
  * the monotonic clock, because the wall clock may be wrong or jump.
  */
-import { ClockBound, DRIFT_PPM } from '../../mesh/core/clock-bound.ts';
+import { ClockBound, DRIFT_PPM } from '../mesh/core/clock-bound.ts';
 import type { NodeLine, PingLine } from '../mesh/members/member-lines.ts';
 
 export class LeaseClock {

@@ -47,7 +47,7 @@ export function createUserMemory(user: string, send: UserCall): UserMemory {
 
   const extract = async (conversation: string, options: AddMemoryOptions): Promise<readonly memory.LearnRequest[]> => {
     const known = await call('prepareExtraction', conversation.slice(-QUERY_CHARS_MAX).toWellFormed(), KNOWN_MAX);
-    const { extractFacts } = await import('../../../shared/llm/extract-facts.ts');
+    const { extractFacts } = await import('../../../platform/llm/extract-facts.ts');
     const { model, instructions, signal } = options;
     const settings = { model: model as never, ...(signal && { abortSignal: signal }) };
     const { facts, forget, rejected } = await extractFacts({ settings, conversation, known, now: Date.now(), instructions });

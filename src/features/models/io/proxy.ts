@@ -12,7 +12,7 @@ import { createGuardedServer, type GuardOptions } from '../../../runtime/embedde
 import { formatPrometheus, type Metrics } from '../../../runtime/embedded/metrics.ts';
 import { createProxyAgent } from '../../../runtime/embedded/proxy/clients.ts';
 import { retryAfterMs } from '../../../runtime/embedded/retry-after.ts';
-import { commonFacts, probeServer } from '../../../shared/llm/server-probe.ts';
+import { commonFacts, probeServer } from '../../../platform/llm/server-probe.ts';
 import { type BudgetedRouting, KvAdmission, type KvOptions } from './kv-admission.ts';
 import { fetchModels, mergeModels, pickModel, toHeaders } from './models.ts';
 import { parseBid, PATHS, parsePrompt } from './prompt.ts';

@@ -1,7 +1,7 @@
 /** Finds out what the record of a run lacks if a release up to 0.7.0 began it, before the run continues. */
-import type { work } from '../../../core/contracts/index.ts';
-import { asUser } from '../../../features/run/delivery/as-user.ts';
-import { hasFullSandbox, SANDBOX_WAIVER } from '../../../platform/required-sandbox.ts';
+import type { work } from '../../../features/runs/contracts/index.ts';
+import { asUser } from '../../../features/runs/delivery/as-user.ts';
+import { hasFullSandbox, SANDBOX_WAIVER } from '../../../features/runs/workspace/required-sandbox.ts';
 import type { Problem } from '../../../platform/types.ts';
 
 /** Early releases did not record the git tree of the run's latest commit (`tip`), which the checks need. */

@@ -10,7 +10,7 @@ import { resolve } from 'node:path';
 import { plural } from '../../../core/kernel/plural.ts';
 import { decodeText } from '../../../core/kernel/decode-text.ts';
 import type { Outcome, Problem } from '../../../platform/index.ts';
-import { catalogue, system } from '../../../core/contracts/index.ts';
+import { system } from '../../../core/contracts/index.ts';
 import {
   type CompatibilityAnswer,
   buildAsyncApi,
@@ -21,6 +21,7 @@ import {
   type Evolution,
   type Compatibility,
 } from '../../../core/protocol/index.ts';
+import { builtInContracts } from '../../../operations/catalogue.ts';
 import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
@@ -32,7 +33,7 @@ const FILE_BYTES_MAX = 1_048_576; // the maximum message size, far above any rea
 
 export async function contractsCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const [action = 'list', first, second] = flags.words;
-  const registry = catalogue();
+  const registry = builtInContracts();
   const problem = argumentProblem(action, [first, second].filter((word) => word !== undefined).length);
   if (problem !== null) throw new ProblemError(problem);
   if (action === 'list') {

@@ -1,5 +1,5 @@
 /** `skein mcp`: serves Skein's commands, and a fleet's contracts, as MCP tools until the client disconnects. */
-import { attemptSocket } from '../../../features/run/agents/context/attempt-memory.ts';
+import { attemptSocket } from '../../../features/runs/agents/context/attempt-memory.ts';
 import type { Problem } from '../../../platform/index.ts';
 import { serveMcp } from '../../mcp/index.ts';
 import { runFlagArguments } from '../../shared/calls.ts';

@@ -6,7 +6,7 @@ import { resolve } from 'node:path';
 import { text as readBody } from 'node:stream/consumers';
 import { readText } from '../../shared/text-file.ts';
 import { StoreError } from '../../../core/ports/store.ts';
-import type { LedgerReport } from '../../../features/run/index.ts';
+import type { LedgerReport } from '../../../features/runs/index.ts';
 import type { Verification } from '../../../operations/index.ts';
 import type { EntryProofReport } from '../../../operations/ledger/index.ts';
 import { getObject, isObjectUrl, putObject } from '../../../operations/object-storage.ts';

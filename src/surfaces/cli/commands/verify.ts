@@ -6,7 +6,7 @@
  * `witnessed` says how many a witness has countersigned.
  */
 import { plural } from '../../../core/kernel/plural.ts';
-import type { LedgerReport } from '../../../features/run/index.ts';
+import type { LedgerReport } from '../../../features/runs/index.ts';
 import type { Verification } from '../../../operations/index.ts';
 import type { ClusterLedgers, FleetLedgers } from '../../../operations/ledger/index.ts';
 import { isUndamaged } from '../../../operations/ledger/saved-checkpoints.ts';

@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { buildRunRequest, type Settings, resolveSettings } from './config.ts';
 import { type Parsed, parseFlags, RUN } from '../../shared/flags.ts';
-import { parseSkeinFile, type SkeinFile } from '../../../features/run/config/skein-file.ts';
+import { parseSkeinFile, type SkeinFile } from '../../../features/runs/config/skein-file.ts';
 
 function refused(text: string): readonly string[] {
   const parsed = parseSkeinFile(text);

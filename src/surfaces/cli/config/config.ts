@@ -5,4 +5,4 @@ export {
   buildRunRequest,
   type Settings,
   resolveSettings,
-} from '../../../features/run/config/request.ts';
+} from '../../../features/runs/config/request.ts';

@@ -4,11 +4,11 @@ import type { TSchema } from 'typebox';
 import { Check } from 'typebox/value';
 import { describe, expect, test } from 'vitest';
 import { stringify } from 'yaml';
-import type { Prepared } from '../../../features/run/index.ts';
-import type { work } from '../../../core/contracts/index.ts';
+import type { Prepared } from '../../../features/runs/index.ts';
+import type { work } from '../../../features/runs/contracts/index.ts';
 import { buildRunRequest, resolveSettings } from './config.ts';
 import { parseFlags, RUN } from '../../shared/flags.ts';
-import { parseSkeinFile } from '../../../features/run/config/skein-file.ts';
+import { parseSkeinFile } from '../../../features/runs/config/skein-file.ts';
 import { changedLines, SCHEMA_PATH, skeinYaml } from './skein-yaml.ts';
 import { tiered } from '../../../../test/seeds.ts';
 

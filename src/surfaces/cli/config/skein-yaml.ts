@@ -3,10 +3,10 @@
  * reproductions on. Detected checks, and other settings that depend on the machine or cost money, are commented out. Does no I/O.
  */
 import { stringify } from 'yaml';
-import { type JobEntry, JOBS_MAX } from '../../../features/run/config/jobs.ts';
-import { parseSkeinFile } from '../../../features/run/config/skein-file.ts';
-import { jobEntry, jobFile, jobYaml, prefixLines } from '../../../features/run/config/write-jobs.ts';
-import type { PlannedJob, Prepared } from '../../../features/run/index.ts';
+import { type JobEntry, JOBS_MAX } from '../../../features/runs/config/jobs.ts';
+import { parseSkeinFile } from '../../../features/runs/config/skein-file.ts';
+import { jobEntry, jobFile, jobYaml, prefixLines } from '../../../features/runs/config/write-jobs.ts';
+import type { PlannedJob, Prepared } from '../../../features/runs/index.ts';
 import { clean } from '../../shared/terminal.ts';
 
 const CHECK_MINUTES = 10; // the default timeout of a check

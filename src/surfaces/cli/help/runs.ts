@@ -2,7 +2,7 @@
  * The command table's entries for starting, reviewing, landing and inspecting runs, and for setup. Each entry is a `Command` (see
  * `command.ts`): its help text, its flags, and a `load` function that imports its implementation.
  */
-import { REVIEW_KINDS } from '../../../core/protocol/runs/run-options.ts';
+import { REVIEW_KINDS } from '../../../features/runs/contracts/run-options.ts';
 import { integer, ADDRESS, number } from '../../shared/flag-types.ts';
 import {
   ACCESS,

@@ -5,7 +5,7 @@
  * option. A *target* is one such store, not yet opened, and `--host` selects one by name.
  */
 import { loadLocalModels, type MemoryAccess, personAgent } from '../../../features/memory/index.ts';
-import { attemptSocket } from '../../../features/run/agents/context/attempt-memory.ts';
+import { attemptSocket } from '../../../features/runs/agents/context/attempt-memory.ts';
 import {
   chooseMemory,
   writeDestination,

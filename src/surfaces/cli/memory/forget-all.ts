@@ -1,7 +1,7 @@
 /** `skein memory forget --all`: deletes every memory of the state directory, or the one that `--host` names. */
 import { basename, dirname } from 'node:path';
 import { forgetMemory } from '../../../features/memory/index.ts';
-import { runsThatUsed } from '../../../features/run/agents/context/pending-memories.ts';
+import { runsThatUsed } from '../../../features/runs/agents/context/pending-memories.ts';
 import type { ExitCode } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
 import { quotingRunWarning } from './forget.ts';
@@ -22,7 +22,7 @@ export async function forgetAll(
   if (open !== undefined) throw openError(open, 'forget --all');
   for (const { options } of targets) forgetMemory(options);
   if (includesRuns && basename(home) === '.skein') {
-    await (await import('../../../features/run/index.ts')).forgetRuns(dirname(home));
+    await (await import('../../../features/runs/index.ts')).forgetRuns(dirname(home));
   }
   const hosts = targets.flatMap(({ options }) => options.host ?? []);
   const names = [...(hosts.length < targets.length ? ['this memory'] : []), ...hosts.map((host) => `the memory "${host}"`)];

@@ -11,7 +11,7 @@
  */
 import { plural } from '../../../core/kernel/plural.ts';
 import { dropScope, type Erasure, type KeptMemory } from '../../../features/memory/index.ts';
-import { runsThatUsed } from '../../../features/run/agents/context/pending-memories.ts';
+import { runsThatUsed } from '../../../features/runs/agents/context/pending-memories.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { usage } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';

@@ -2,7 +2,7 @@
  * `skein memory` as an agent calls it from its private clone during a run. Requests go over the attempt's socket: `recall`
  * searches the run's memory, and `learn` only proposes a memory.
  */
-import { callMemoryTool } from '../../../features/run/agents/context/attempt-memory.ts';
+import { callMemoryTool } from '../../../features/runs/agents/context/attempt-memory.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';

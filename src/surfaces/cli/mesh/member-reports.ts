@@ -3,7 +3,7 @@ import { plural } from '../../../core/kernel/plural.ts';
 import { createMeshClient } from '../../../features/fleet/client/connect.ts';
 import type { History } from '../../../features/fleet/mesh/history.ts';
 import { dailyChecks, meshKpis } from '../../../features/fleet/mesh/reports.ts';
-import { checklistLine, kpiLines } from '../../../features/mesh/kpis.ts';
+import { checklistLine, kpiLines } from '../../../features/fleet/mesh/kpis.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode, Surface } from '../../shared/surface.ts';
 import { withFleet } from '../fleet/running-fleet.ts';

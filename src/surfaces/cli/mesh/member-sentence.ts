@@ -8,7 +8,7 @@ import { sha256Hex } from '../../../core/kernel/index.ts';
 import { createMeshClient } from '../../../features/fleet/client/connect.ts';
 import { gatherThrough } from '../../../features/fleet/mesh/gather/gather-client.ts';
 import { answerSentence, type MeshConversation, type TextChange } from '../../../features/fleet/mesh/sentences.ts';
-import type { Reading } from '../../../features/mesh/natural-language/grammar.ts';
+import type { Reading } from '../../../features/fleet/mesh/natural-language/grammar.ts';
 import { createStateDirectory, findProjectRoot } from '../../../platform/index.ts';
 import { unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';

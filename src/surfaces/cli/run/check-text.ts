@@ -1,10 +1,10 @@
 /** Renders the result of `skein check` for a terminal, and as Markdown for a pull request. */
 import { plural } from '../../../core/kernel/plural.ts';
 import { truncate } from '../../../core/kernel/truncate.ts';
-import type { work } from '../../../core/contracts/index.ts';
-import { completionText, labelText } from '../../../core/protocol/runs/completion.ts';
+import type { work } from '../../../features/runs/contracts/index.ts';
+import { completionText, labelText } from '../../../features/runs/contracts/completion.ts';
 import { ruleName } from '../../../core/structures/plain-names.ts';
-import type { CheckReport } from '../../../features/run/index.ts';
+import type { CheckReport } from '../../../features/runs/index.ts';
 import {
   escapeMarkdown,
   evidenceLines,
@@ -12,7 +12,7 @@ import {
   fenced,
   oneLine,
   unusableOutputLines,
-} from '../../../features/run/verdict/evidence-display.ts';
+} from '../../../features/runs/verdict/evidence-display.ts';
 import type { Problem } from '../../../platform/index.ts';
 import { verdictDocument } from '../../shared/summary.ts';
 import { checkResultText } from '../../shared/summary-text.ts';

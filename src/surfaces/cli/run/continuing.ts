@@ -1,6 +1,6 @@
 /** What the commands that continue a run share: the settings that they read again, and what they say about the run's start. */
-import type { RunView } from '../../../features/run/index.ts';
-import type { Settings } from '../../../features/run/config/request.ts';
+import type { RunView } from '../../../features/runs/index.ts';
+import type { Settings } from '../../../features/runs/config/request.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { failOnOpenText } from '../../shared/summary.ts';
@@ -38,7 +38,7 @@ export function unrepeatedFlagNotes({ run: { spec } }: RunView, repeated: readon
 export async function failOnExit(view: RunView, flags: Parsed, surface: Surface): Promise<0 | 1> {
   const { spec, endedAt } = view.run;
   if ((flags.text('fail-on') ?? spec.failOn) !== 'open' || endedAt === null) return 0;
-  const { dismissedTasks } = await import('../../../features/run/delivery/dismissals.ts');
+  const { dismissedTasks } = await import('../../../features/runs/delivery/dismissals.ts');
   const dismissed = await dismissedTasks(spec.repository, view);
   const reason = failOnOpenText({ ...view, tasks: view.tasks.filter((task) => !dismissed.has(task.spec.id)) });
   if (reason === null) return 0;

@@ -7,8 +7,8 @@ import { taskDetailText } from '../../../core/structures/plain-names.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { listTasks } from '../../../operations/repo/open.ts';
 import type { Runs } from '../../../operations/repo/index.ts';
-import type { LiveRun, ReviewDecision, RunView } from '../../../features/run/index.ts';
-import { dailyBudgetOptions } from '../../../features/run/config/request.ts';
+import type { LiveRun, ReviewDecision, RunView } from '../../../features/runs/index.ts';
+import { dailyBudgetOptions } from '../../../features/runs/config/request.ts';
 import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { waitingMessages } from '../../shared/review.ts';
@@ -28,8 +28,8 @@ import type { RunSummary } from '../../shared/schema.ts';
 import { summarise } from '../../shared/summary.ts';
 import { emit, type ExitCode, type Reply, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, type Style, wrap } from '../../shared/terminal.ts';
-import { dismissedTasks } from '../../../features/run/delivery/dismissals.ts';
-import { readChangeSizes } from '../../../features/run/history/task-change.ts';
+import { dismissedTasks } from '../../../features/runs/delivery/dismissals.ts';
+import { readChangeSizes } from '../../../features/runs/history/task-change.ts';
 
 /**
  * Exits with 0 once every rejection is recorded, or every approved change is on the run's branch and `fail-on` is met. If a

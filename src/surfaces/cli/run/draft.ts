@@ -1,14 +1,14 @@
 /** `skein plan --from`: has an agent draft a task file from a specification, and shows the drafted tasks and the cost. */
 import { relative } from 'node:path';
 import { plural } from '../../../core/kernel/plural.ts';
-import type { PlanDraft } from '../../../features/run/index.ts';
+import type { PlanDraft } from '../../../features/runs/index.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import { EVIDENCE, type Parsed } from '../../shared/flags.ts';
 import { emit, EXIT, type ExitCode, skeinFile, type Surface } from '../../shared/surface.ts';
 import { clean, costAmount, type Style } from '../../shared/terminal.ts';
 import { buildRunRequest, resolveSettings } from '../config/config.ts';
-import { checkLimitTargets } from '../../../features/run/config/limits.ts';
+import { checkLimitTargets } from '../../../features/runs/config/limits.ts';
 
 /** Flags that select or route the work of a run, and so do not apply to a draft. */
 const RUN_ONLY = [

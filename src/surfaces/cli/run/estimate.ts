@@ -4,7 +4,7 @@
  */
 import { plural } from '../../../core/kernel/plural.ts';
 import type { Problem } from '../../../platform/index.ts';
-import type { Rehearsal } from '../../../features/run/index.ts';
+import type { Rehearsal } from '../../../features/runs/index.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { prepareRunFromFlags, type PreparedRun } from './request.ts';
 import type { RehearsalDocument } from '../../shared/schema.ts';
@@ -22,7 +22,7 @@ export async function estimateRun({ fleet: runs, prepared, file }: PreparedRun):
   const { agents, tasks } = prepared.spec;
   if (tasks.length === 0 || agents.some((agent) => agent.only === null)) return null;
   // Imported on demand, so that a run with an agent does not load it.
-  const { rehearse, REHEARSAL_MODEL } = await import('../../../features/run/index.ts');
+  const { rehearse, REHEARSAL_MODEL } = await import('../../../features/runs/index.ts');
   // The prices per attempt that `skein.yaml` declares, in millionths of a USD.
   const prices = Object.values(file.agents ?? {}).flatMap(({ price }) =>
     typeof price === 'number' ? [Math.round(price * 1e6)] : [],

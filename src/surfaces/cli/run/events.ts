@@ -3,10 +3,10 @@
  * terminal.
  */
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
-import type { Prepared, RunNews, RunView } from '../../../features/run/index.ts';
-import type { work } from '../../../core/contracts/index.ts';
-import { taskContent } from '../../../features/run/verdict/evidence-display.ts';
-import { completionText } from '../../../core/protocol/runs/completion.ts';
+import type { Prepared, RunNews, RunView } from '../../../features/runs/index.ts';
+import type { work } from '../../../features/runs/contracts/index.ts';
+import { taskContent } from '../../../features/runs/verdict/evidence-display.ts';
+import { completionText } from '../../../features/runs/contracts/completion.ts';
 import type { AgentStep } from '../../shared/agent-activity.ts';
 import { byNumber, newlySentBack } from '../../shared/attempt-text.ts';
 import type { RunEvent } from '../../shared/schema.ts';
@@ -14,7 +14,7 @@ import { maxAttemptCount, findingDocument, verdictDocument, conflictField } from
 import { iso } from '../../shared/iso-time.ts';
 import { evidenceStepText } from '../../shared/summary-text.ts';
 import { usageLimitDocument } from '../../shared/usage-limits.ts';
-import { shownCostLimit } from '../../../features/run/plan/cost-limits.ts';
+import { shownCostLimit } from '../../../features/runs/plan/cost-limits.ts';
 
 /** Removes the fields that `eventWriter` adds, separately from each member of a union. */
 type WithoutHeader<T> = T extends unknown ? Omit<T, 'schema' | 'seq' | 'at' | 'run'> : never;

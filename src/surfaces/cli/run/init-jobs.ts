@@ -2,11 +2,11 @@
 import { structuredPatch } from 'diff';
 import { plural } from '../../../core/kernel/plural.ts';
 import { formatTimeLimit } from '../../../core/kernel/duration.ts';
-import { jobEntry, jobYaml } from '../../../features/run/config/write-jobs.ts';
-import type { PlannedJob, Prepared, RunRequest } from '../../../features/run/index.ts';
-import type { JobTrial } from '../../../features/run/plan/job-trial.ts';
-import { runCostLimit } from '../../../features/run/plan/cost-limits.ts';
-import { unusableOutputLines } from '../../../features/run/verdict/evidence-display.ts';
+import { jobEntry, jobYaml } from '../../../features/runs/config/write-jobs.ts';
+import type { PlannedJob, Prepared, RunRequest } from '../../../features/runs/index.ts';
+import type { JobTrial } from '../../../features/runs/plan/job-trial.ts';
+import { runCostLimit } from '../../../features/runs/plan/cost-limits.ts';
+import { unusableOutputLines } from '../../../features/runs/verdict/evidence-display.ts';
 import type { Runs } from '../../../operations/repo/index.ts';
 import { planRepair, repairJob, type TriedJobs, tryRequestedJobs } from '../../../operations/repo/init-jobs.ts';
 import type { Outcome } from '../../../platform/index.ts';

@@ -1,5 +1,5 @@
 /** Renders a job of the plan: its services and variables, and what becomes of each of its steps. */
-import type { PlannedJob } from '../../../features/run/index.ts';
+import type { PlannedJob } from '../../../features/runs/index.ts';
 import { clean, type Style } from '../../shared/terminal.ts';
 
 const FATES = { runs: 'run', same: 'same', setup: 'not needed', 'left-out': 'not run' } as const;

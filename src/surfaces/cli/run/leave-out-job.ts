@@ -2,9 +2,9 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fromUtf8 } from '../../../core/kernel/bytes.ts';
-import type { Jobs } from '../../../features/run/config/jobs.ts';
-import { jobYaml, withJobEntry } from '../../../features/run/config/write-jobs.ts';
-import type { RunView } from '../../../features/run/index.ts';
+import type { Jobs } from '../../../features/runs/config/jobs.ts';
+import { jobYaml, withJobEntry } from '../../../features/runs/config/write-jobs.ts';
+import type { RunView } from '../../../features/runs/index.ts';
 import type { Problem } from '../../../platform/index.ts';
 import { fail, type Surface } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';

@@ -1,8 +1,8 @@
 /** Shows both sides of a reviewer's objection in a terminal. */
 import { stripVTControlCharacters } from 'node:util';
-import type { work } from '../../../core/contracts/index.ts';
+import type { work } from '../../../features/runs/contracts/index.ts';
 import { spellOut } from '../../../core/structures/invisible-text.ts';
-import { objectionSections } from '../../../features/run/verdict/evidence-display.ts';
+import { objectionSections } from '../../../features/runs/verdict/evidence-display.ts';
 import { clean, type Style } from '../../shared/terminal.ts';
 
 export function objectionLines(reviewer: work.ReviewerEvidence | undefined, style: Style): string[] {

@@ -1,7 +1,7 @@
 /** `skein open --shell` and `--agent`: runs the user's own session on a task, and then hands in its edits. */
-import type { work } from '../../../core/contracts/index.ts';
+import type { work } from '../../../features/runs/contracts/index.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
-import type { LiveRun } from '../../../features/run/index.ts';
+import type { LiveRun } from '../../../features/runs/index.ts';
 import { siteOf } from '../../../operations/repo/open.ts';
 import { openSession, sessionProgram, startRunForSession } from '../../../operations/repo/session.ts';
 import { ProblemError, unwrap } from '../../../platform/problem.ts';

@@ -3,8 +3,8 @@
  * Also renders the short summary before a run starts. Does no I/O.
  */
 import { plural } from '../../../core/kernel/plural.ts';
-import type { Prepared } from '../../../features/run/index.ts';
-import type { work } from '../../../core/contracts/index.ts';
+import type { Prepared } from '../../../features/runs/index.ts';
+import type { work } from '../../../features/runs/contracts/index.ts';
 import type { Settings } from '../config/config.ts';
 import { maxAttemptCount } from '../../shared/summary.ts';
 import { bytes, type Cell, clean, clock, money, type Style, symbol, table, wrap } from '../../shared/terminal.ts';

@@ -10,10 +10,10 @@ import { plural } from '../../../core/kernel/plural.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { violationText } from '../../../core/structures/plain-names.ts';
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
-import { skipNotes } from '../../../core/protocol/runs/completion.ts';
-import type { RunNews, RunView } from '../../../features/run/index.ts';
-import { withRunningLanes } from '../../../features/run/projection.ts';
-import type { work } from '../../../core/contracts/index.ts';
+import { skipNotes } from '../../../features/runs/contracts/completion.ts';
+import type { RunNews, RunView } from '../../../features/runs/index.ts';
+import { withRunningLanes } from '../../../features/runs/projection.ts';
+import type { work } from '../../../features/runs/contracts/index.ts';
 import { type Activity, activityText } from '../../shared/agent-activity.ts';
 import { attemptCountText, attemptRole, isRejected, newlySentBack } from '../../shared/attempt-text.ts';
 import { type Cell, clean, clip, clock, costAmount, money, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
@@ -23,8 +23,8 @@ import { checkResultText, checkStatusText, concernsUser, hasCheckPassed, stateTe
 import { titleBeside } from '../../shared/titles.ts';
 import { activeUsageLimits, usageLimitText } from '../../shared/usage-limits.ts';
 import { combinedNotes, conflictText } from '../../shared/change-notes.ts';
-import { wholeTasks } from '../../../features/run/task-rounds.ts';
-import { shownCostLimit } from '../../../features/run/plan/cost-limits.ts';
+import { wholeTasks } from '../../../features/runs/task-rounds.ts';
+import { shownCostLimit } from '../../../features/runs/plan/cost-limits.ts';
 
 export const ROWS_MAX = 12; // further tasks are only counted
 

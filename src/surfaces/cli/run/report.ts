@@ -14,7 +14,7 @@
 import { plural } from '../../../core/kernel/plural.ts';
 import { exitText, ruleName, taskDetailText } from '../../../core/structures/plain-names.ts';
 import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
-import { fileListText, unusableOutputLines, describeObjections } from '../../../features/run/verdict/evidence-display.ts';
+import { fileListText, unusableOutputLines, describeObjections } from '../../../features/runs/verdict/evidence-display.ts';
 import { attemptCountText, attemptName, byNumber, isRejected } from '../../shared/attempt-text.ts';
 import { changeNotes, conflictNotes, conflictText } from '../../shared/change-notes.ts';
 import { collapsedLines, groupTasks, type TaskGroups } from '../../shared/collapsed-tasks.ts';

@@ -2,8 +2,8 @@
  * Asks a person once whether runs should write a reproduction, and remembers the answer in the state directory. It applies only at
  * a terminal and outside CI, so that no script begins to spend more.
  */
-import { readReproduceAnswer, saveReproduceAnswer } from '../../../features/run/config/reproduce-answer.ts';
-import type { Prepared, RunRequest } from '../../../features/run/index.ts';
+import { readReproduceAnswer, saveReproduceAnswer } from '../../../features/runs/config/reproduce-answer.ts';
+import type { Prepared, RunRequest } from '../../../features/runs/index.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import type { Surface } from '../../shared/surface.ts';
 import { money } from '../../shared/terminal.ts';

@@ -2,12 +2,12 @@
 import { resolve } from 'node:path';
 import type { Runs } from '../../../operations/repo/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
-import type { Prepared } from '../../../features/run/index.ts';
-import { withGoalModules } from '../../../features/run/goals/engine/goal-modules.ts';
-import { checkLimitTargets } from '../../../features/run/config/limits.ts';
+import type { Prepared } from '../../../features/runs/index.ts';
+import { withGoalModules } from '../../../features/runs/goals/engine/goal-modules.ts';
+import { checkLimitTargets } from '../../../features/runs/config/limits.ts';
 import { buildRunRequest, type Settings, resolveSettings } from '../config/config.ts';
 import type { Parsed } from '../../shared/flags.ts';
-import type { SkeinFile } from '../../../features/run/config/skein-file.ts';
+import type { SkeinFile } from '../../../features/runs/config/skein-file.ts';
 import { wantsReproduction } from './reproduce-question.ts';
 import { skeinFile, type Surface } from '../../shared/surface.ts';
 

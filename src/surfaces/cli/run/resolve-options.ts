@@ -2,12 +2,12 @@
  * The conflict resolution options of `skein land`, `pr` and `approve`. Unless `--no-resolve` is given, a task's agent resolves its
  * conflicts within the daily budget.
  */
-import type { ResolveOptions } from '../../../features/run/index.ts';
+import type { ResolveOptions } from '../../../features/runs/index.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { Surface } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
 import { resolveSettings } from '../config/config.ts';
-import { dailyBudgetOptions } from '../../../features/run/config/request.ts';
+import { dailyBudgetOptions } from '../../../features/runs/config/request.ts';
 import { unwrap } from '../../../platform/problem.ts';
 import { continuedSettings } from './continuing.ts';
 

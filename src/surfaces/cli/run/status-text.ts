@@ -1,7 +1,7 @@
 /** Renders one run for `skein status`, with its tasks, agents and cost. */
 import { plural } from '../../../core/kernel/plural.ts';
 import { taskDetailText } from '../../../core/structures/plain-names.ts';
-import type { work } from '../../../core/contracts/index.ts';
+import type { work } from '../../../features/runs/contracts/index.ts';
 import { type Activity, activityText } from '../../shared/agent-activity.ts';
 import { attemptRole, byNumber, isRejected } from '../../shared/attempt-text.ts';
 import { headLine } from './progress.ts';
@@ -13,9 +13,9 @@ import { iso } from '../../shared/iso-time.ts';
 import { usageLimitText } from '../../shared/usage-limits.ts';
 import { bytes, type Cell, clean, clock, costAmount, money, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
-import { labelText } from '../../../core/protocol/runs/completion.ts';
+import { labelText } from '../../../features/runs/contracts/completion.ts';
 import { titleBeside } from '../../shared/titles.ts';
-import { countTasks, wholeTasks } from '../../../features/run/task-rounds.ts';
+import { countTasks, wholeTasks } from '../../../features/runs/task-rounds.ts';
 import { deliveredTasks, wholeTaskDocuments } from '../../shared/whole-tasks.ts';
 import { collapsedLines, groupTasks } from '../../shared/collapsed-tasks.ts';
 import { conflictText } from '../../shared/change-notes.ts';

@@ -4,8 +4,8 @@
  * run can be resumed.
  */
 import type { Runs } from '../../../operations/repo/index.ts';
-import type { LiveRun, Prepared, RunView } from '../../../features/run/index.ts';
-import { Notifier } from '../../../features/run/delivery/notifications.ts';
+import type { LiveRun, Prepared, RunView } from '../../../features/runs/index.ts';
+import { Notifier } from '../../../features/runs/delivery/notifications.ts';
 import { ActivityWatch } from '../../shared/agent-activity.ts';
 import { eventsBetween, eventWriter, newsEvent, planEvent, withSteps } from './events.ts';
 import { preamble } from './plan-text.ts';
@@ -16,8 +16,8 @@ import { isAttended } from '../questions.ts';
 import { keepReport } from '../../report/write.ts';
 import { summarise, estimateSwarm } from '../../shared/summary.ts';
 import { emit, type ExitCode, fail, streamStyle, type Surface, wantsPipedText } from '../../shared/surface.ts';
-import { dismissedTasks } from '../../../features/run/delivery/dismissals.ts';
-import { readChangeSizes } from '../../../features/run/history/task-change.ts';
+import { dismissedTasks } from '../../../features/runs/delivery/dismissals.ts';
+import { readChangeSizes } from '../../../features/runs/history/task-change.ts';
 
 export interface RunDisplay {
   /** Shows the plan, before anything that costs money is started. */

@@ -1,9 +1,9 @@
 /** Tells the history of a task for `skein explain`: a few lines for each attempt, and what people decided in between. */
-import type { work } from '../../../core/contracts/index.ts';
+import type { work } from '../../../features/runs/contracts/index.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
-import { completionText, labelText } from '../../../core/protocol/runs/completion.ts';
+import { completionText, labelText } from '../../../features/runs/contracts/completion.ts';
 import { taskDetailText, violationText } from '../../../core/structures/plain-names.ts';
-import { decisionLines } from '../../../features/run/agents/context/run-context.ts';
+import { decisionLines } from '../../../features/runs/agents/context/run-context.ts';
 import type { ExplanationLine } from '../../../platform/index.ts';
 import { attemptName, byNumber } from '../../shared/attempt-text.ts';
 import { hasCheckPassed, outcomeText, stateText } from '../../shared/summary-text.ts';

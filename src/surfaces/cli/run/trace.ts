@@ -1,6 +1,6 @@
 /** Exports one session of a run as an OpenTelemetry trace, from its records and after it has ended. */
-import type { work } from '../../../core/contracts/index.ts';
-import type { RunView } from '../../../features/run/index.ts';
+import type { work } from '../../../features/runs/contracts/index.ts';
+import type { RunView } from '../../../features/runs/index.ts';
 import { startTraceExport } from '../../../platform/tracing/export.ts';
 import { type Span, startSpan } from '../../../platform/tracing/spans.ts';
 import { parseTrace } from '../../../core/ports/trace-context.ts';

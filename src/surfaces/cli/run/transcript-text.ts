@@ -1,6 +1,6 @@
 /** Renders the events of an agent's transcript for a terminal. Control sequences in the agent's output are removed. */
 import { plural } from '../../../core/kernel/plural.ts';
-import type { TranscriptEvent } from '../../../features/run/history/transcripts.ts';
+import type { TranscriptEvent } from '../../../features/runs/history/transcripts.ts';
 import { clean, clip, clock, type Style, type Tone } from '../../shared/terminal.ts';
 
 const TOOL_LINES_SHOWN = 4;

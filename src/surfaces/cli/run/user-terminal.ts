@@ -1,6 +1,6 @@
 /** This process's terminal, as a session uses it. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { SessionTerminal } from '../../../features/run/index.ts';
+import type { SessionTerminal } from '../../../features/runs/index.ts';
 import { clean } from '../../shared/terminal.ts';
 
 /** Ends the modes in which a terminal sends input unasked (mouse, focus, colour scheme, size, keys), and restores the cursor. */

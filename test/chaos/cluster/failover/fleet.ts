@@ -4,7 +4,7 @@
  */
 import { currentStep } from 'skein/ai-sdk';
 import { agent, fleet } from 'skein/fleet';
-import { SDKS } from '../../../features/llm/sdks.ts';
+import { SDKS } from '../../../features/fleet/llm/sdks.ts';
 import { ListShipped, Profile, Purchase, Quote, Shipment, StablePurchase, SUBJECT } from './contracts.ts';
 import { SERVICES_URL } from './services.ts';
 

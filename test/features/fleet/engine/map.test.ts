@@ -1,7 +1,7 @@
 /** `ctx.map`: each item keeps its results, idempotency keys and random values, whatever happens to the order. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { PromptLog } from '../../../../src/features/llm/prompt-log.ts';
+import { PromptLog } from '../../../../src/features/fleet/llm/prompt-log.ts';
 import { agent, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../../src/entry/index.ts';
 import { flowHome, suspended } from './fixture.ts';
 

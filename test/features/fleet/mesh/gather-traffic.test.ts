@@ -4,7 +4,7 @@ import { Cleanups } from '../../../../src/features/fleet/mesh/cleanups.ts';
 import { packSession } from '../../../../src/features/fleet/mesh/gather/gather-packing.ts';
 import { remoteTargets } from '../../../../src/features/fleet/mesh/gather/gather-remote.ts';
 import { GatherSession } from '../../../../src/features/fleet/mesh/gather/gather-session.ts';
-import { startGather } from '../../../../src/features/mesh/gather/engine.ts';
+import { startGather } from '../../../../src/features/fleet/mesh/gather/gather-engine.ts';
 
 const names = (length: number) => Array.from({ length }, (_, i) => `sensor-${i}`);
 

@@ -4,7 +4,7 @@ import { partitionDirectory } from '../../../../src/features/fleet/names.ts';
 import { readLedger } from '../../../../src/runtime/embedded/store/ledger/ledger-page.ts';
 import { activate, reviewer, writePolicy } from '../../../core/governance/reviewers.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
-import { calls, fails, repliesWith } from '../../run/model-agent/endpoint.ts';
+import { calls, fails, repliesWith } from '../../runs/model-agent/endpoint.ts';
 import { embeddedPlace } from '../places.ts';
 import { FREEZE, KEY, meshWithModel, modelSentenceTests, SENTENCE } from './model-sentences.ts';
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { agent, Ask, fleet } from '../../../../src/entry/index.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
-import { calls, endpoint, hangs } from '../../run/model-agent/endpoint.ts';
+import { calls, endpoint, hangs } from '../../runs/model-agent/endpoint.ts';
 import { runCli } from '../places.ts';
 import { PATIENT, recorder, Switch } from './meshes.ts';
 

@@ -3,7 +3,7 @@
  * clusters are compressed; they are most of the traffic of a large mesh.
  */
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
-import type { Frame, SurveyAnswer } from '../../../mesh/core/index.ts';
+import type { Frame, SurveyAnswer } from '../../mesh/core/index.ts';
 
 const MEMBERS_MIN = 10;
 

@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Json, errorMessage } from '../../../../core/kernel/index.ts';
 import { StoreError } from '../../../../core/ports/index.ts';
 import type { Retention } from '../../../../runtime/embedded/store/pruning/retention.ts';
-import type { Frame, OperationRecords, SectorRecord } from '../../../mesh/core/index.ts';
+import type { Frame, OperationRecords, SectorRecord } from '../../mesh/core/index.ts';
 import type { MeshClock } from '../../mesh/alarm.ts';
 import type { ValueStore } from '../../mesh/current-values.ts';
 import { ledgerEntry, OPERATION_PARTS } from '../../mesh/ledger-entry.ts';

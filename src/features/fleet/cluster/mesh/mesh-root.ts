@@ -4,7 +4,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { errorMessage } from '../../../../core/kernel/index.ts';
-import { type Frame, type OperationRecords, Root, type RootEffect, type RootInput } from '../../../mesh/core/index.ts';
+import { type Frame, type OperationRecords, Root, type RootEffect, type RootInput } from '../../mesh/core/index.ts';
 import type { MeshClock } from '../../mesh/alarm.ts';
 import { Driver } from '../../mesh/driver.ts';
 import type { MeshLink } from '../../mesh/link.ts';

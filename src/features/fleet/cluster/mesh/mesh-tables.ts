@@ -14,7 +14,7 @@ import type { Json } from '../../../../core/kernel/index.ts';
 import { StoreError } from '../../../../core/ports/index.ts';
 import type { StoreCipher } from '../../../../runtime/embedded/crypto/store-cipher.ts';
 import { type Database, migrate } from '../../../../runtime/postgres/index.ts';
-import type { OperationRecords, SectorRecord } from '../../../mesh/core/index.ts';
+import type { OperationRecords, SectorRecord } from '../../mesh/core/index.ts';
 import type { KeptAction, ValueStore } from '../../mesh/current-values.ts';
 import { OPERATION_PARTS } from '../../mesh/ledger-entry.ts';
 import type { ClusterNode } from '../types.ts';

@@ -2,7 +2,7 @@
 import { checkArgument, InvalidDataError, is, type OptionRule } from '../../../../core/kernel/index.ts';
 import type { SpendReport } from './context.ts';
 import { findInvalidSpend, type Spend, type SpendDetails } from '../core/limits/budgets.ts';
-import { type ModelSource, priceCall } from '../../../../shared/llm/model-prices.ts';
+import { type ModelSource, priceCall } from '../../../../platform/llm/model-prices.ts';
 
 /** The fields of the AI SDK's `LanguageModelUsage` that `aiUsage` reads. */
 export interface ModelUsage {

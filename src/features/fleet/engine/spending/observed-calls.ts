@@ -4,7 +4,7 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { errorMessage } from '../../../../core/kernel/index.ts';
-import type { ModelSource } from '../../../../shared/llm/model-prices.ts';
+import type { ModelSource } from '../../../../platform/llm/model-prices.ts';
 import type { SpendReport } from '../definition/context.ts';
 import { asObserved, asSeparate, type CallUsage, modelSpend, type ModelUsage, type TokenPrice } from '../definition/usage.ts';
 import { NonRetryableError } from '../failures.ts';

@@ -3,8 +3,8 @@
  * are wrapped once the application has loaded it.
  */
 import type * as Sdk from '@openai/agents';
-import { findSdk } from '../../../../shared/llm/installed-sdk.ts';
-import { modelSource } from '../../../../shared/llm/model-source.ts';
+import { findSdk } from '../../../../platform/llm/installed-sdk.ts';
+import { modelSource } from '../../../../platform/llm/model-source.ts';
 import type { CallUsage } from '../definition/usage.ts';
 import { checkPlainCall, isBilled, type ObservedCalls, type OpenCall, plainCallObserver } from './observed-calls.ts';
 

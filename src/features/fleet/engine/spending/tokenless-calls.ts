@@ -1,5 +1,5 @@
 /** Estimates the cost of the AI SDK's calls that are not billed by tokens. The rates are above what providers usually charge. */
-import { hasListPrice, type ModelSource } from '../../../../shared/llm/model-prices.ts';
+import { hasListPrice, type ModelSource } from '../../../../platform/llm/model-prices.ts';
 
 const SPEECH_USD_PER_CHAR = 0.0003;
 const TRANSCRIPTION_USD_PER_MINUTE = 0.03;

@@ -23,7 +23,7 @@ import type { GatherTarget } from '../../../../platform/gather-types.ts';
 import { Delegate } from '../../engine/definition/member-rules.ts';
 import { newId } from '../../engine/client/real-time.ts';
 import { MESH_TYPE } from '../../engine/core/plan.ts';
-import type { OperationRecords } from '../../../mesh/core/index.ts';
+import type { OperationRecords } from '../core/index.ts';
 import type { ClusterNode } from '../../cluster/types.ts';
 import { TASK_PREFIX } from '../../names.ts';
 import { Jobs } from '../../users/jobs.ts';

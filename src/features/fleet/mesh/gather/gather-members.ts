@@ -5,12 +5,12 @@
 import { type Json, SkeinError } from '../../../../core/kernel/index.ts';
 import { type Contract, isViolation } from '../../../../core/protocol/index.ts';
 import type { GatherRequest, GatherTarget } from '../../../../platform/gather-types.ts';
-import { invite } from '../../../mesh/gather/options.ts';
+import { invite } from './gather-options.ts';
 import type { SignedStatement } from '../../keys/statement.ts';
 import type { MeshAccounts } from '../accounts.ts';
 import type { AnsweredCall, Answerers } from './answerers.ts';
 import { acceptAnswer } from './gather-method.ts';
-import type { MeshHealth } from '../../../mesh/core/index.ts';
+import type { MeshHealth } from '../core/index.ts';
 
 /**
  * Returns the targets. Circuit breakers apply only to a gather with a priority, which is when `admission` is present. A half-open
@@ -88,7 +88,7 @@ export async function checkAdmission(
   offering: readonly GatherTarget[],
   { sectors }: MeshHealth,
 ): Promise<void> {
-  const { admissionRefusal } = await import('../../../mesh/core/index.ts');
+  const { admissionRefusal } = await import('../core/index.ts');
   const refusal =
     admissionRefusal(admission, 0, sectors) ?? admissionRefusal(admission, invite(type, offering, admission).length, sectors);
   if (refusal !== null) throw new SkeinError('degraded', `the gather ${type} was not started, because ${refusal}`);

@@ -4,7 +4,7 @@ import { checkArgument, errorMessage, InvalidDataError } from '../../../../core/
 import { aContract, type Contract, isViolation, jsonSchemaValidator, type Validator } from '../../../../core/protocol/index.ts';
 import { handlerUser } from '../../engine/execution/handler-user.ts';
 import { acceptPayload } from '../../engine/storage/payloads.ts';
-import { type GatherPlan, startGather } from '../../../mesh/gather/engine.ts';
+import { type GatherPlan, startGather } from './gather-engine.ts';
 import type { Gather, GatherOptions, GatherRequest, GatherSource } from '../../../../platform/gather-types.ts';
 import { activeTrace } from '../../../../platform/tracing/spans.ts';
 

@@ -29,13 +29,13 @@ import type { GatherWireRequest, OpenedSession } from './gather-wire.ts';
 import type { MeshAccounts } from '../accounts.ts';
 import { gatheredContracts, type HandlerOperation } from '../handler-methods.ts';
 import type { HandlerGatherOptions, MeshMember } from '../types.ts';
-import { startGather } from '../../../mesh/gather/engine.ts';
+import { startGather } from './gather-engine.ts';
 import { activeTrace } from '../../../../platform/tracing/spans.ts';
 import type { Enrolment } from '../members/enrolment.ts';
 import { pickScope } from '../requests.ts';
 import { exclusionsFor, memberWithHours } from '../routing/routing-rules.ts';
 import type { Calibration, RoutingRules } from '../routing/routing-types.ts';
-import type { MeshHealth } from '../../../mesh/core/index.ts';
+import type { MeshHealth } from '../core/index.ts';
 
 export interface FleetGathersOptions {
   readonly agents: readonly Agent[];

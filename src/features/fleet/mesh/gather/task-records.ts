@@ -1,6 +1,6 @@
 /** How a delegated task is stored among the mesh's operations. An erasure does not reach these records. */
 import { Delegate } from '../../engine/definition/member-rules.ts';
-import type { ActResult, BeginRecord, OperationRecords } from '../../../mesh/core/index.ts';
+import type { ActResult, BeginRecord, OperationRecords } from '../core/index.ts';
 import { TASK_PREFIX } from '../../names.ts';
 import type { MeshDelegateResult } from '../verb-types.ts';
 import type { Assignment, Task } from './delegation-wire.ts';

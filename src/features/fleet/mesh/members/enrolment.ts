@@ -4,8 +4,8 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage, SkeinError } from '../../../../core/kernel/index.ts';
-import type { Coordinator, EnrolledSelection, MemberSelection, SurveyAnswer, SurveyRequest } from '../../../mesh/core/index.ts';
-import { findAway } from '../../../mesh/core/members/presence.ts';
+import type { Coordinator, EnrolledSelection, MemberSelection, SurveyAnswer, SurveyRequest } from '../core/index.ts';
+import { findAway } from '../core/members/presence.ts';
 import type { KeyRegistry } from '../../keys/registry.ts';
 import { hasLabels } from '../current-values.ts';
 import type { MeshLink } from '../link.ts';

@@ -6,7 +6,7 @@ import { setMaxListeners } from 'node:events';
 import type { Duplex } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage } from '../../../../core/kernel/index.ts';
-import { FUNCTION_MS_MAX, oneWayDelays, type RemotePath } from '../../../mesh/core/index.ts';
+import { FUNCTION_MS_MAX, oneWayDelays, type RemotePath } from '../core/index.ts';
 import { withTimeLimit } from '../../client/abort.ts';
 import { Slots } from '../../client/connection.ts';
 import type { FunctionEndpoint } from '../../keys/key-rows.ts';

@@ -3,7 +3,7 @@ import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { errorMessage, StorageError } from '../../../../core/kernel/index.ts';
 import type { Contract } from '../../../../core/protocol/index.ts';
-import type { HostOperation } from '../../../mesh/core/index.ts';
+import type { HostOperation } from '../core/index.ts';
 import { operationCaller } from '../../names.ts';
 import { CommitLog, type Execution, repeatMessage } from '../../remote/commit-log.ts';
 

@@ -10,7 +10,7 @@ import { connect, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage, SkeinError, TIMER_MS_MAX } from '../../../../core/kernel/index.ts';
 import { guarded } from '../../engine/definition/description.ts';
-import { type HostEffect, type HostInput, MemberHost, type SectorToHost } from '../../../mesh/core/index.ts';
+import { type HostEffect, type HostInput, MemberHost, type SectorToHost } from '../core/index.ts';
 import { systemClock } from '../alarm.ts';
 import { Driver } from '../driver.ts';
 import type { JoinedMesh, JoinMeshOptions } from './join-types.ts';

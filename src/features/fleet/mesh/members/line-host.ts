@@ -9,7 +9,7 @@
  * A veto is a halt or a policy that forbids a member to act; `VetoWatch` reports vetoes.
  */
 import { randomUUID } from 'node:crypto';
-import { type HostEffect, type HostInput, MemberHost } from '../../../mesh/core/index.ts';
+import { type HostEffect, type HostInput, MemberHost } from '../core/index.ts';
 import type { SignedConnection } from '../../keys/signed-connection.ts';
 import { wallSkew } from '../alarm.ts';
 import { Driver } from '../driver.ts';

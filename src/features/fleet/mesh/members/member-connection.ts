@@ -11,7 +11,7 @@
 import { randomUUID } from 'node:crypto';
 import type { Duplex } from 'node:stream';
 import { InvalidDataError, type Json, errorMessage, SkeinError } from '../../../../core/kernel/index.ts';
-import type { Frame, SectorToHost } from '../../../mesh/core/index.ts';
+import type { Frame, SectorToHost } from '../core/index.ts';
 import type { Enrolment } from '../../keys/key-rows.ts';
 import { SignedConnection } from '../../keys/signed-connection.ts';
 import { SignatureError } from '../../keys/verify.ts';

@@ -3,8 +3,8 @@
  * member's declaration travels in reserved labels that start with `$`.
  */
 import type { Agent } from '../../engine/index.ts';
-import type { MemberInfo } from '../../../mesh/core/index.ts';
-import { impedance } from '../../../mesh/core/members/listing.ts';
+import type { MemberInfo } from '../core/index.ts';
+import { impedance } from '../core/members/listing.ts';
 import type { MeshMember } from '../types.ts';
 import { declaredClass } from './declared-class.ts';
 

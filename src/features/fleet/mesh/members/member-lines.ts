@@ -13,7 +13,7 @@ import {
   type OptionRules,
 } from '../../../../core/kernel/index.ts';
 import { someLabels } from '../../engine/definition/member-rules.ts';
-import type { ConflictType, Frame } from '../../../mesh/core/index.ts';
+import type { ConflictType, Frame } from '../core/index.ts';
 import type { PresentedKey, RequestFields, SignedStatement } from '../../keys/statement.ts';
 
 /** The version of the protocol between `joinMesh` and a fleet. */

@@ -4,7 +4,7 @@
  */
 import { createHmac, createSecretKey, type KeyObject, timingSafeEqual } from 'node:crypto';
 import { errorMessage, InvalidDataError } from '../../../../core/kernel/index.ts';
-import { oneWayDelays, type RemotePath } from '../../../mesh/core/index.ts';
+import { oneWayDelays, type RemotePath } from '../core/index.ts';
 import { grantEnd } from '../../keys/enrolments.ts';
 import type { Enrolment } from '../../keys/key-rows.ts';
 import type { MemberGrant } from '../../users/token-types.ts';

@@ -2,7 +2,7 @@
  * Turns texts into embedding vectors. It validates what the provider returns, applies timeouts, and bisects a failed batch to
  * isolate the texts that the provider rejects.
  */
-import type { ModelSource } from '../../../../shared/llm/model-prices.ts';
+import type { ModelSource } from '../../../../platform/llm/model-prices.ts';
 import { split } from './chunks.ts';
 import { EmbeddingError, type Provider } from './providers.ts';
 import { cosine, isZero, mean, quantize, type Vector } from './vector.ts';

@@ -4,8 +4,8 @@
  */
 import { basename, resolve } from 'node:path';
 import { concernsUser } from '../../../shared/summary-text.ts';
-import { costNotes } from '../../../../features/run/plan/cost-notes.ts';
-import { buildRunRequest, resolveSettings, type SkeinFile, skeinFile } from '../../../../features/run/config/index.ts';
+import { costNotes } from '../../../../features/runs/plan/cost-notes.ts';
+import { buildRunRequest, resolveSettings, type SkeinFile, skeinFile } from '../../../../features/runs/config/index.ts';
 import { errorMessage } from '../../../../core/kernel/index.ts';
 import type { FleetDefinition } from '../../../../features/fleet/index.ts';
 import { BaseSettings } from '../../../../operations/watch/base-settings.ts';

@@ -4,8 +4,8 @@
  * older attempts count less.
  */
 import { plural } from '../../../../core/kernel/plural.ts';
-import { HALF_LIFE_DAYS, WEIGHTS } from '../../../../features/run/history/reputation/score.ts';
-import type { AgentProfile } from '../../../../features/run/history/reputation/types.ts';
+import { HALF_LIFE_DAYS, WEIGHTS } from '../../../../features/runs/history/reputation/score.ts';
+import type { AgentProfile } from '../../../../features/runs/history/reputation/types.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { hint } from '../../../shared/nearest.ts';

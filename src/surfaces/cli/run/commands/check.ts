@@ -1,5 +1,5 @@
 /** `skein check`: judges the working tree, a branch or a range like an agent's change in a run, and changes nothing. */
-import type { CheckOptions, CheckReport } from '../../../../features/run/index.ts';
+import type { CheckOptions, CheckReport } from '../../../../features/runs/index.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import { evidenceDocument } from '../../../shared/evidence-schema.ts';
 import type { Parsed } from '../../../shared/flags.ts';

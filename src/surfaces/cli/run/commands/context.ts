@@ -2,7 +2,7 @@
  * `skein context [run] [task]`: prints the verified results of landed tasks, or the prompt prefix that model agents share. It
  * changes nothing.
  */
-import { sharedPromptPrefixes, resultLines, landedResults } from '../../../../features/run/agents/context/run-context.ts';
+import { sharedPromptPrefixes, resultLines, landedResults } from '../../../../features/runs/agents/context/run-context.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { openState } from '../../../shared/home.ts';

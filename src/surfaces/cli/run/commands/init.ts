@@ -2,7 +2,7 @@
 import { lstat, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { buildRunRequest, resolveSettings } from '../../config/config.ts';
-import { jobYaml } from '../../../../features/run/config/write-jobs.ts';
+import { jobYaml } from '../../../../features/runs/config/write-jobs.ts';
 import { isOutsideGit } from '../../git-directory.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';

@@ -7,9 +7,9 @@ import { chosenRun, newestRunWithTask, runNumber, completeTaskIds } from '../../
 import { hostTarget } from '../../../../operations/targets.ts';
 import type { Outcome } from '../../../../platform/index.ts';
 import { operate } from '../../deployment.ts';
-import type { RunReading } from '../../../../features/run/index.ts';
-import { storedOutput } from '../../../../migrations/features/run/history/stored-output.ts';
-import { RunTranscripts, type Transcript, type TranscriptEvent } from '../../../../features/run/history/transcripts.ts';
+import type { RunReading } from '../../../../features/runs/index.ts';
+import { storedOutput } from '../../../../migrations/features/runs/history/stored-output.ts';
+import { RunTranscripts, type Transcript, type TranscriptEvent } from '../../../../features/runs/history/transcripts.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import { attemptRole, byNumber } from '../../../shared/attempt-text.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';

@@ -2,7 +2,7 @@
  * `skein plan`: shows what `skein run` with the same flags would do, including every command, without running anything. With
  * `--from`, it has an agent draft the tasks instead.
  */
-import { planId } from '../../../../features/run/plan/plan-id.ts';
+import { planId } from '../../../../features/runs/plan/plan-id.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { planText } from '../plan-text.ts';

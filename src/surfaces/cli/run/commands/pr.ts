@@ -1,7 +1,7 @@
 /** `skein pr`: opens or updates the pull request of a run, or one for each of its tasks. */
-import { tasksToPublish } from '../../../../features/run/delivery/publish-tasks.ts';
-import { pullRequestText } from '../../../../features/run/delivery/pull-request-text.ts';
-import type { PullRequest, TaskPullRequest } from '../../../../features/run/index.ts';
+import { tasksToPublish } from '../../../../features/runs/delivery/publish-tasks.ts';
+import { pullRequestText } from '../../../../features/runs/delivery/pull-request-text.ts';
+import type { PullRequest, TaskPullRequest } from '../../../../features/runs/index.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { type Reply, skeinFile, type Surface } from '../../../shared/surface.ts';

@@ -8,7 +8,7 @@ import { type ExitCode, type Reply, type Surface, wantsJson } from '../../../sha
 import { clean } from '../../../shared/terminal.ts';
 import { type ChosenTask, chosenTask } from '../chosen-task.ts';
 import { superviseRun, createRunDisplay } from '../supervise.ts';
-import { dailyBudgetOptions } from '../../../../features/run/config/request.ts';
+import { dailyBudgetOptions } from '../../../../features/runs/config/request.ts';
 import { continuedSettings, unrepeatedFlagNotes } from '../continuing.ts';
 
 export async function replyCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {

@@ -4,7 +4,7 @@
  */
 import { chosenRun } from '../../../../operations/run-names.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
-import { checkLimitTargets } from '../../../../features/run/config/limits.ts';
+import { checkLimitTargets } from '../../../../features/runs/config/limits.ts';
 import { FAIL_ON, LIMITS, LISTEN, type Parsed, REMOTE, usage } from '../../../shared/flags.ts';
 import { operatorKeyPath } from '../../halt/halting.ts';
 import { formatRaisedLimit, confirmRelaxation } from '../../confirmation.ts';
@@ -13,7 +13,7 @@ import { resumeHalt } from '../../halt/lifting.ts';
 import { superviseRun, createRunDisplay } from '../supervise.ts';
 import { openState } from '../../../shared/home.ts';
 import { type ExitCode, type Reply, type Surface, wantsJson } from '../../../shared/surface.ts';
-import { dailyBudgetOptions } from '../../../../features/run/config/request.ts';
+import { dailyBudgetOptions } from '../../../../features/runs/config/request.ts';
 import { continuedSettings, unrepeatedFlagNotes } from '../continuing.ts';
 
 const RUN_ONLY_FLAGS = [...Object.keys({ ...LIMITS, ...REMOTE, ...LISTEN, ...FAIL_ON }), 'no-sandbox'];

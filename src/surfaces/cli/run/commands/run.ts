@@ -1,8 +1,8 @@
 /** `skein run`: prepares a run, shows its plan and limits, starts it, and supervises it until it ends. */
 import { plural } from '../../../../core/kernel/plural.ts';
-import type { Prepared } from '../../../../features/run/index.ts';
+import type { Prepared } from '../../../../features/runs/index.ts';
 import type { Problem } from '../../../../platform/index.ts';
-import { planId } from '../../../../features/run/plan/plan-id.ts';
+import { planId } from '../../../../features/runs/plan/plan-id.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { prepareRunFromFlags } from '../request.ts';

@@ -1,7 +1,7 @@
 /** `skein runs`: lists the runs of this repository, shows a run's summary or its unfinished tasks, and removes runs. */
 import { plural } from '../../../../core/kernel/plural.ts';
 import type { Runs } from '../../../../operations/repo/index.ts';
-import type { RunCost, RunRow } from '../../../../features/run/index.ts';
+import type { RunCost, RunRow } from '../../../../features/runs/index.ts';
 import { listTasks } from '../../../../operations/repo/open.ts';
 import { chosenRun } from '../../../../operations/run-names.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';

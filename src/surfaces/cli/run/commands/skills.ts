@@ -12,7 +12,7 @@ import {
   type Skill,
   SKILLS_DIRECTORY,
   skillSite,
-} from '../../../../features/run/history/skills/proposals.ts';
+} from '../../../../features/runs/history/skills/proposals.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';

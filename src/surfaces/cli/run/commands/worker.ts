@@ -8,7 +8,7 @@ import { type ExitCode, fail, type Surface } from '../../../shared/surface.ts';
 export async function workerCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const runs = await surface.openRuns(surface.cwd);
   if (!runs.ok) return fail(surface, false, runs.problem);
-  const { workFor } = await import('../../../../features/run/index.ts');
+  const { workFor } = await import('../../../../features/runs/index.ts');
   const streams = { readable: process.stdin, writable: process.stdout };
   await workFor(runs.value.repository, streams, { version: surface.versions.skein, passEnv: flags.all('pass-env') });
   return 0;

@@ -4,7 +4,7 @@
  * matched by `runId`, which, unlike a run's number, is unique across machines.
  */
 import type { Static } from 'typebox';
-import { storeVersion } from '../../../../features/run/history/reputation/archive.ts';
+import { storeVersion } from '../../../../features/runs/history/reputation/archive.ts';
 import { type FleetTask, FleetTaskReader } from '../../../../operations/index.ts';
 import type { ApiContext } from '../../context.ts';
 import { CachedSource } from '../inbox/inbox-sources.ts';

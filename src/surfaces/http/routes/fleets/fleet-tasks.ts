@@ -3,10 +3,10 @@
  * fleet as a message.
  */
 import type { Static } from 'typebox';
-import { evidenceLines, objectionSections } from '../../../../features/run/verdict/evidence-display.ts';
+import { evidenceLines, objectionSections } from '../../../../features/runs/verdict/evidence-display.ts';
 import { diffMarks } from '../../../shared/diff-marks.ts';
 import { fleetTaskLabel } from '../../../shared/task-evidence.ts';
-import { labelText } from '../../../../core/protocol/runs/completion.ts';
+import { labelText } from '../../../../features/runs/contracts/completion.ts';
 import { Type } from '../../../../core/protocol/index.ts';
 import { buildContinuationMessage, type FoundTask, requireFleet } from '../../../../operations/index.ts';
 import type { ApiContext } from '../../context.ts';

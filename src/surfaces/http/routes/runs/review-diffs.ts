@@ -2,14 +2,14 @@
  * The schemas and paging for the files and diffs of a change, shared by the routes for a run's attempts and for a fleet's tasks.
  */
 import type { Static } from 'typebox';
-import type { work } from '../../../../core/contracts/index.ts';
+import type { work } from '../../../../features/runs/contracts/index.ts';
 import { Type } from '../../../../core/protocol/index.ts';
-import type { ChangedFile, FilePatch } from '../../../../features/run/index.ts';
+import type { ChangedFile, FilePatch } from '../../../../features/runs/index.ts';
 import type { DiffMark } from '../../../shared/diff-marks.ts';
 import { decodeCursor, encodeCursor, Page, PAGE, paginate } from '../../pagination.ts';
 import { Count, orNull, Text, Texts } from './runs-schemas.ts';
 import { FILE_ROLES, fileRole, isFolded } from '../../../shared/folded-files.ts';
-import { isImageFile } from '../../../../features/run/history/stored-pictures.ts';
+import { isImageFile } from '../../../../features/runs/history/stored-pictures.ts';
 
 const File = Type.Object(
   {

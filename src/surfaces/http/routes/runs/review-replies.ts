@@ -1,6 +1,6 @@
 /** Combines a reviewer's message and line comments into the single reply that a coding agent receives. */
 import type { Static } from 'typebox';
-import { work } from '../../../../core/contracts/index.ts';
+import { work } from '../../../../features/runs/contracts/index.ts';
 import { Type } from '../../../../core/protocol/index.ts';
 import { ApiError } from '../../errors.ts';
 import { UploadedImages } from './uploaded-images.ts';

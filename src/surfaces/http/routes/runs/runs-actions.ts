@@ -7,7 +7,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import type { Static } from 'typebox';
-import type { work } from '../../../../core/contracts/index.ts';
+import type { work } from '../../../../features/runs/contracts/index.ts';
 import { Type } from '../../../../core/protocol/index.ts';
 import { taskLabel } from '../../../shared/task-evidence.ts';
 import type { ApiContext } from '../../context.ts';

@@ -1,15 +1,15 @@
 /** The routes that read the transcript and the diff of one attempt at a task, in pages. An attempt's `change` is its commit. */
-import type { work } from '../../../../core/contracts/index.ts';
+import type { work } from '../../../../features/runs/contracts/index.ts';
 import {
   allPatches,
   type ChangedFile,
   changedFiles,
   type FilePatch,
   filePatch,
-} from '../../../../features/run/history/changed-files.ts';
-import { requestLiveDiff } from '../../../../features/run/workspace/live-diff.ts';
-import { storedOutput } from '../../../../migrations/features/run/history/stored-output.ts';
-import { RunTranscripts, type TranscriptEvent } from '../../../../features/run/history/transcripts.ts';
+} from '../../../../features/runs/history/changed-files.ts';
+import { requestLiveDiff } from '../../../../features/runs/workspace/live-diff.ts';
+import { storedOutput } from '../../../../migrations/features/runs/history/stored-output.ts';
+import { RunTranscripts, type TranscriptEvent } from '../../../../features/runs/history/transcripts.ts';
 import { Type } from '../../../../core/protocol/index.ts';
 import { attemptMarks, shownCommit, withoutShifted } from '../../../shared/diff-marks.ts';
 import { iso } from '../../../shared/iso-time.ts';
@@ -20,8 +20,8 @@ import { type Route, route } from '../../route.ts';
 import { Diff, DIFF_QUERY, Files, FilesQuery, pageOfDiff, pageOfFiles } from './review-diffs.ts';
 import { findTask, runReader, TASK_PARAMS } from './runs-data.ts';
 import { Count, orNull, Text } from './runs-schemas.ts';
-import { changeParts, isComposite, readTaskChange, type TaskChange } from '../../../../features/run/history/task-change.ts';
-import { roundsOf } from '../../../../features/run/task-rounds.ts';
+import { changeParts, isComposite, readTaskChange, type TaskChange } from '../../../../features/runs/history/task-change.ts';
+import { roundsOf } from '../../../../features/runs/task-rounds.ts';
 
 export const ATTEMPT_PATH = '/runs/:run/tasks/:task/attempts/:attempt';
 export const ATTEMPT_PARAMS = Type.Object({ ...TASK_PARAMS, attempt: Count });

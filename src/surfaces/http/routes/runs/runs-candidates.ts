@@ -1,7 +1,7 @@
 /** Explains how the candidates of a task compare. It uses the ranking that was recorded when their round ended. */
 import type { Static } from 'typebox';
-import type { work } from '../../../../core/contracts/index.ts';
-import { differenceLines } from '../../../../features/run/verdict/evidence-display.ts';
+import type { work } from '../../../../features/runs/contracts/index.ts';
+import { differenceLines } from '../../../../features/runs/verdict/evidence-display.ts';
 import { byNumber } from '../../../shared/attempt-text.ts';
 import { outcomeText } from '../../../shared/summary-text.ts';
 import type { Candidates } from './runs-schemas.ts';

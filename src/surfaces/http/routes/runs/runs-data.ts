@@ -5,9 +5,9 @@
 import { taskDetailText } from '../../../../core/structures/plain-names.ts';
 import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
 import type { Static } from 'typebox';
-import type { work } from '../../../../core/contracts/index.ts';
-import { Deliveries } from '../../../../features/run/delivery/deliveries.ts';
-import { runCost } from '../../../../features/run/projection.ts';
+import type { work } from '../../../../features/runs/contracts/index.ts';
+import { Deliveries } from '../../../../features/runs/delivery/deliveries.ts';
+import { runCost } from '../../../../features/runs/projection.ts';
 import {
   type Runs,
   listTasks,
@@ -17,7 +17,7 @@ import {
   type WaitingTask,
 } from '../../../../operations/repo/index.ts';
 import type { Outcome } from '../../../../platform/index.ts';
-import { completionText, labelText } from '../../../../core/protocol/runs/completion.ts';
+import { completionText, labelText } from '../../../../features/runs/contracts/completion.ts';
 import { Type } from '../../../../core/protocol/index.ts';
 import { attemptRole } from '../../../shared/attempt-text.ts';
 import { iso } from '../../../shared/iso-time.ts';
@@ -26,8 +26,8 @@ import { type Labelled, taskLabel } from '../../../shared/task-evidence.ts';
 import type { ApiContext } from '../../context.ts';
 import { notFound, unwrap } from '../../errors.ts';
 import type { HeldChange, RunRow } from './runs-schemas.ts';
-import { runProgress, type RunProgress } from '../../../../features/run/delivery/dismissals.ts';
-import { currentRound, groupRounds, rejectionNote } from '../../../../features/run/task-rounds.ts';
+import { runProgress, type RunProgress } from '../../../../features/runs/delivery/dismissals.ts';
+import { currentRound, groupRounds, rejectionNote } from '../../../../features/runs/task-rounds.ts';
 import { conflictText } from '../../../shared/change-notes.ts';
 
 export const RUN_PARAMS = { run: Type.String({ pattern: '^[1-9][0-9]{0,8}$' }) };

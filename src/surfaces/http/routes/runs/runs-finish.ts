@@ -1,7 +1,7 @@
 /** The routes that finish a task in other ways than landing it: a pull request, a dismissal, and another candidate. */
 import { randomUUID } from 'node:crypto';
 import { Type } from '../../../../core/protocol/index.ts';
-import type { TaskPullRequest } from '../../../../features/run/index.ts';
+import type { TaskPullRequest } from '../../../../features/runs/index.ts';
 import { runDetached } from '../../detached-commands.ts';
 import { ApiError } from '../../errors.ts';
 import { type Route, route } from '../../route.ts';

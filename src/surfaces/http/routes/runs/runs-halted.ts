@@ -1,10 +1,10 @@
 /** Says what halts mean for runs: whether one covers a run now, and which runs one has stopped. */
 import type { Static } from 'typebox';
 import { Type } from '../../../../core/protocol/index.ts';
-import { dismissedTasks } from '../../../../features/run/delivery/dismissals.ts';
-import { runCostLimit } from '../../../../features/run/plan/cost-limits.ts';
-import { findShortfall, shortfallProblem } from '../../../../features/run/plan/cost-shortfall.ts';
-import { countUnfinished } from '../../../../features/run/task-rounds.ts';
+import { dismissedTasks } from '../../../../features/runs/delivery/dismissals.ts';
+import { runCostLimit } from '../../../../features/runs/plan/cost-limits.ts';
+import { findShortfall, shortfallProblem } from '../../../../features/runs/plan/cost-shortfall.ts';
+import { countUnfinished } from '../../../../features/runs/task-rounds.ts';
 import { type Runs, siteOf } from '../../../../operations/repo/index.ts';
 import type { HaltRow } from '../../../../platform/index.ts';
 import { haltsCoveringRun } from '../../../shared/summary.ts';

@@ -3,7 +3,7 @@
  * They also show the images that people have attached.
  * An image is a `data:` URL inside JSON, so nothing that an agent wrote is ever served as a document of the console's origin.
  */
-import type { work } from '../../../../core/contracts/index.ts';
+import type { work } from '../../../../features/runs/contracts/index.ts';
 import { Type } from '../../../../core/protocol/index.ts';
 import {
   isImageFile,
@@ -11,7 +11,7 @@ import {
   readPicture,
   readPictureList,
   readStoredImage,
-} from '../../../../features/run/history/stored-pictures.ts';
+} from '../../../../features/runs/history/stored-pictures.ts';
 import { attemptEvidence } from '../../../shared/task-evidence.ts';
 import type { ApiContext } from '../../context.ts';
 import { notFound } from '../../errors.ts';

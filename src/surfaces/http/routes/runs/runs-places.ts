@@ -1,7 +1,7 @@
 /** Says where the change of a landed task is now: on its run's branch, or on the branch that the user has checked out. */
 import type { Static } from 'typebox';
-import { readDismissed } from '../../../../features/run/delivery/dismissals.ts';
-import type { Delivered } from '../../../../features/run/index.ts';
+import { readDismissed } from '../../../../features/runs/delivery/dismissals.ts';
+import type { Delivered } from '../../../../features/runs/index.ts';
 import type { FleetTask } from '../../../../operations/index.ts';
 import type { ApiContext } from '../../context.ts';
 import { allDigests, deliveryReader, type RunDigest, runReader } from './runs-data.ts';

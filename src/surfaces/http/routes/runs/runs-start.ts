@@ -5,7 +5,7 @@
 import { hash, randomUUID } from 'node:crypto';
 import type { Static } from 'typebox';
 import { Type } from '../../../../core/protocol/index.ts';
-import { listTaskFiles } from '../../../../features/run/tasks/task-file-candidates.ts';
+import { listTaskFiles } from '../../../../features/runs/tasks/task-file-candidates.ts';
 import type { PlanDocument } from '../../../shared/schema.ts';
 import type { ApiContext } from '../../context.ts';
 import { runDetached } from '../../detached-commands.ts';

@@ -1,14 +1,14 @@
 /** Describes a task of a run for the API: one of its rounds, or all of them as one task. */
 import { taskDetailText } from '../../../../core/structures/plain-names.ts';
 import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
-import { progressOf, runningUsage } from '../../../../features/run/projection.ts';
+import { progressOf, runningUsage } from '../../../../features/runs/projection.ts';
 import type { Static } from 'typebox';
-import type { work } from '../../../../core/contracts/index.ts';
-import { requirementsTestedText } from '../../../../core/protocol/runs/completion.ts';
-import { listedRequirements, objectionSections } from '../../../../features/run/verdict/evidence-display.ts';
-import { reproductionPatch } from '../../../../features/run/history/reproduction-patch.ts';
-import type { RunView } from '../../../../features/run/index.ts';
-import { decisionLines } from '../../../../features/run/agents/context/run-context.ts';
+import type { work } from '../../../../features/runs/contracts/index.ts';
+import { requirementsTestedText } from '../../../../features/runs/contracts/completion.ts';
+import { listedRequirements, objectionSections } from '../../../../features/runs/verdict/evidence-display.ts';
+import { reproductionPatch } from '../../../../features/runs/history/reproduction-patch.ts';
+import type { RunView } from '../../../../features/runs/index.ts';
+import { decisionLines } from '../../../../features/runs/agents/context/run-context.ts';
 import { taskDocument, verdictDocument } from '../../../shared/summary.ts';
 import { iso } from '../../../shared/iso-time.ts';
 import { attemptRole } from '../../../shared/attempt-text.ts';
@@ -27,10 +27,10 @@ import { describeCandidates } from './runs-candidates.ts';
 import { findTask, displayedTaskState } from './runs-data.ts';
 import { readPlaces, type RunPlaces } from './runs-places.ts';
 import type { Task, TaskRow } from './runs-schemas.ts';
-import { currentRound, lastCommittedRound, roundsOf, wholeTask } from '../../../../features/run/task-rounds.ts';
+import { currentRound, lastCommittedRound, roundsOf, wholeTask } from '../../../../features/runs/task-rounds.ts';
 import { wholeTaskDocument } from '../../../shared/whole-tasks.ts';
 import { taskConversation } from '../../../shared/task-conversation.ts';
-import { changeParts } from '../../../../features/run/history/task-change.ts';
+import { changeParts } from '../../../../features/runs/history/task-change.ts';
 
 /** If `isGrouped`, any round's id gives the current round, with the task's own title and the attempts of all rounds. */
 export async function describeTask(

@@ -4,12 +4,12 @@
  * In this file, `view` has the records of one run. `places` says where a run's changes went: into pull requests, or
  * onto the user's checked-out branch.
  */
-import { runCredit } from '../../../../features/run/history/reputation/credit.ts';
-import { runCost, runningUsage, withRunningLanes } from '../../../../features/run/projection.ts';
+import { runCredit } from '../../../../features/runs/history/reputation/credit.ts';
+import { runCost, runningUsage, withRunningLanes } from '../../../../features/runs/projection.ts';
 import type { Static, TObject } from 'typebox';
-import type { work } from '../../../../core/contracts/index.ts';
-import { originalId } from '../../../../features/run/delivery/dismissals.ts';
-import type { RunView } from '../../../../features/run/index.ts';
+import type { work } from '../../../../features/runs/contracts/index.ts';
+import { originalId } from '../../../../features/runs/delivery/dismissals.ts';
+import type { RunView } from '../../../../features/runs/index.ts';
 import type { RunSnapshot } from '../../../../operations/repo/index.ts';
 import { Type } from '../../../../core/protocol/index.ts';
 import type { RunSummary } from '../../../shared/schema.ts';
@@ -37,10 +37,10 @@ import { FINISH_ROUTES } from './runs-finish.ts';
 import { readPlaces, type RunPlaces } from './runs-places.ts';
 import { RUN_START_ROUTES } from './runs-start.ts';
 import { Count, HeldChange, Run, RunRow, Task, TaskRow, Text, GROUPED } from './runs-schemas.ts';
-import { wholeTasks } from '../../../../features/run/task-rounds.ts';
+import { wholeTasks } from '../../../../features/runs/task-rounds.ts';
 import { describeTask, taskRow } from './runs-task.ts';
-import { runHaltScopes } from '../../../../features/run/delivery/recheck.ts';
-import { findShortfall } from '../../../../features/run/plan/cost-shortfall.ts';
+import { runHaltScopes } from '../../../../features/runs/delivery/recheck.ts';
+import { findShortfall } from '../../../../features/runs/plan/cost-shortfall.ts';
 import { HALTED_RUN_ROUTES, isHalted } from './runs-halted.ts';
 
 /** A graph with more tasks than this is sent without their titles. */

@@ -1,8 +1,8 @@
 /** Hands the images of a request to the CLI command that serves it, as temporary files. */
 import type { Static } from 'typebox';
-import { work } from '../../../../core/contracts/index.ts';
+import { work } from '../../../../features/runs/contracts/index.ts';
 import { Type } from '../../../../core/protocol/index.ts';
-import { withImageFiles } from '../../../../features/run/tasks/attached-images.ts';
+import { withImageFiles } from '../../../../features/runs/tasks/attached-images.ts';
 import { ApiError } from '../../errors.ts';
 
 export const UPLOAD_BYTES_MAX: number = 32 * 2 ** 20;

@@ -1,5 +1,5 @@
 /** The labels, badges, links and small components that the console's views of runs share. */
-import { NO_TEST_RAN } from '../../../../../core/protocol/runs/completion.ts';
+import { NO_TEST_RAN } from '../../../../../features/runs/contracts/completion.ts';
 import {
   Badge,
   type Column,

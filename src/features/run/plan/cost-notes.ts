@@ -1,9 +1,0 @@
-/** All that a plan says about the prices of the user's agents. */
-import type { work } from '../../../core/contracts/index.ts';
-import { priceNotes } from '../../../shared/agents/cost/price-notes.ts';
-import { notionalPriceNotes } from './notional-prices.ts';
-
-export function costNotes(spec: Pick<work.RunSpec, 'agents' | 'reviewer'>): string[] {
-  const agents = spec.reviewer === undefined ? spec.agents : [...spec.agents, spec.reviewer];
-  return [...priceNotes(agents, process.env), ...notionalPriceNotes(spec)];
-}

@@ -1,0 +1,27 @@
+import { expect, it } from 'vitest';
+import type { work } from '../../contracts/index.ts';
+import { admissionReasons } from './screening/admissions.ts';
+import { completionEvidence } from './completion.ts';
+import { allReviewReasons } from './review.ts';
+
+const attempt = (more: Partial<work.AttemptRecord>) => more as work.AttemptRecord;
+const found = { verifiedBy: ['npm test: adds'] };
+
+it('does not label a change verified if it special-cases a test or leaves a test that its task names failing', () => {
+  expect(completionEvidence(attempt({ flagged: [{ kind: 'network-call', detail: '' }] }), found)).toEqual(found);
+  expect(completionEvidence(attempt({ flagged: [{ kind: 'special-case', detail: '' }] }), found)).toEqual({ verifiedBy: [] });
+  expect(completionEvidence(attempt({}), { ...found, review: [{ kind: 'incomplete', detail: '' }] })).toEqual({ verifiedBy: [] });
+});
+
+it('does not hold a comment-only change for review if a check verifies it', () => {
+  const comments = attempt({ review: [{ kind: 'incomplete', detail: 'only comments changed' }] });
+  expect(allReviewReasons(comments, found)).toEqual([]);
+  expect(completionEvidence(comments, found)).toEqual(found);
+  expect(allReviewReasons(comments, {})).toHaveLength(1);
+});
+
+it('holds a change whose agent gave up, even if a test verifies a part of it', () => {
+  const review = admissionReasons('I was unable to finish this.');
+  expect(allReviewReasons(attempt({ review }), found)).toMatchObject([{ kind: 'incomplete' }]);
+  expect(completionEvidence(attempt({ review }), found)).toEqual({ verifiedBy: [] });
+});
